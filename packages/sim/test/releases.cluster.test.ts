@@ -96,6 +96,17 @@ describe("a Compose project on a simulated cluster", () => {
     expect(outcomes[1]).toMatchObject({ end: 1, serving: expect.arrayContaining(["web:3"]) });
   });
 
+  test.each(
+    (["at once", "at its next start"] as const).flatMap((when) =>
+      ([undefined, "detached", "killed in the revert"] as const).map((kind) => [when, kind] as const),
+    ),
+  )("keeps the new web service if the old one fails %s, and the worker crashes: %s", async (breaksWeb, kind) => {
+    const interruption = kind && { kind, registration: 2 };
+    const release = { change: "application", failure: crash("worker"), breaksWeb, interruption } as const;
+    const { outcomes } = await runReleases([FIRST, release]);
+    expect(outcomes[1].serving).toEqual(["db:1", "web:2", "worker:1"]);
+  });
+
   test.each(["election", "lost response"] as const)("migrates once, and succeeds, after: %s", async (kind) => {
     const interruption = { kind, registration: 1 };
     const { outcomes, story } = await runReleases([FIRST, { change: "application", interruption }]);

@@ -2,7 +2,7 @@ import { writeFileSync } from "node:fs";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
-import { DockerMachine, missingForDockerMachine } from "../../support/containers/docker-machine.js";
+import { DockerMachine, missingForDockerMachine, REGISTRY } from "../../support/containers/docker-machine.js";
 import { unlessMissing } from "../../support/prerequisite.js";
 import { notYet, until } from "../../support/until.js";
 
@@ -55,9 +55,26 @@ services:
     healthcheck: { test: "wget -qO- ${name}-store/$$LOGIN", interval: 1s }
 `;
 
+/** Only the images differ between its releases. */
+const correction = (name: string) => `
+name: ${name}
+x-app: &app
+  stop_grace_period: 1s
+  deploy: { update_config: { monitor: 3s, order: stop-first }, restart_policy: { delay: 200ms } }
+  expose: [80]
+services:
+  ${name}-schema: { <<: *app, image: "busybox:1", command: "sh -c 'mkdir -p /tmp; touch /tmp/1 /tmp/2; httpd -f -h /tmp'" }
+  ${name}-worker: { <<: *app, image: "${REGISTRY}/worker:\${TAG}" }
+  ${name}-site:
+    <<: *app
+    image: "${REGISTRY}/site:\${TAG}"
+    command: "sh -c 'wget -qO- ${name}-schema/$$SCHEMA && exec sleep inf'"
+    depends_on: [${name}-schema]
+`;
+
 unlessMissing(missingForDockerMachine).describe("a release that changes a password, and fails", () => {
   const machine = new DockerMachine();
-  beforeAll(() => machine.start());
+  beforeAll(() => machine.start().then(() => machine.startRegistry()));
   afterAll(() => machine.stop());
 
   const inside = (service: string, script: string) =>
@@ -70,7 +87,7 @@ unlessMissing(missingForDockerMachine).describe("a release that changes a passwo
     });
     inside("db", "cd /var/lib/postgresql/data; mv index.html new");
     const { code, output } = await machine.steppe("compose up", { LOGIN: "new", COMMAND: "false" });
-    expect(output).toMatch(/no longer work for web[^]*the version before it runs\.[^]*Not released: broken\./);
+    expect(output).toMatch(/no longer works for web[^]*the version before it runs\.[^]*Not released: broken\./);
     expect(code).toBe(1);
     await until(() => machine.containers("web").length === 1, "one copy of web");
     for (const service of ["web", "worker"])
@@ -93,7 +110,7 @@ unlessMissing(missingForDockerMachine).describe("a release that changes a passwo
     const health = async () => (await machine.steppe("cluster health")).output;
     await until(async () => /not recovered yet .*none of web/.test(await health()), "the outage to be listed");
     const hasGoneForward = async () =>
-      /a mix of two releases[^]*no longer work for web/.test(await health()) ||
+      /a mix of two releases[^]*no longer works for web/.test(await health()) ||
       notYet((await machine.steppe("job status -all-allocs shop")).output + (await deployments()));
     await until(hasGoneForward, "the servers to go forward", 300_000);
     const releases = async () => (await machine.steppe("compose releases")).output;
@@ -120,6 +137,32 @@ unlessMissing(missingForDockerMachine).describe("a release that changes a passwo
       await until(isReverted, "the revert");
       await until(() => !machine.containers(site).includes(old), "the old copy to stop");
       expect(machine.containers(site)).toEqual([copy]);
+    },
+    300_000,
+  );
+
+  test.each(["running", "restarted"])(
+    "ends with a service's new image if the old one fails when it is %s",
+    async (name) => {
+      for (const tag of [1, 2]) {
+        machine.push(`site:${tag}`, `ENV SCHEMA=${tag}`);
+        machine.push(`worker:${tag}`, tag === 1 ? 'CMD ["sleep", "inf"]' : 'CMD ["false"]');
+      }
+      const site = `${name}-site`;
+      writeFileSync(machine.path("compose.yaml"), correction(name));
+      expect(await machine.steppe("compose up", { TAG: "1" })).toMatchObject({ code: 0 });
+      inside(`${name}-schema`, "rm /tmp/1");
+      if (name === "running") {
+        machine.docker("kill", ...machine.containers(site));
+        const copies = async () => JSON.parse((await machine.steppe(`job allocs -json ${name}`)).output);
+        await until(async () => (await copies()).some(({ TaskStates }) => TaskStates[site]?.Restarts > 1), "its crash");
+      }
+      const { code, output } = await machine.steppe("compose up", { TAG: "2" });
+      expect(output).toContain(`a mix of its ${site} and the version before it runs`);
+      expect(output.includes("no longer works for")).toBe(name === "restarted");
+      expect(code).toBe(1);
+      expect(inside(site, "echo $SCHEMA")).toEqual(["2\n"]);
+      expect((await machine.steppe("compose releases")).output).toContain(`mixed: ${site} not reverted`);
     },
     300_000,
   );

@@ -26,6 +26,12 @@ export const isDown = (allocation: AllocListStub): boolean =>
   allocation.ClientStatus !== "running" ||
   statesOf(allocation).some(({ Health }) => Health === PresentHealth.unhealthy);
 
+/** A copy that keeps crashing runs for a moment after each restart. */
+export function areFailing(copies: readonly AllocListStub[]): boolean {
+  const known = copies.filter(({ ClientStatus }) => ClientStatus !== "unknown");
+  return !known.some(isHealthy) && known.some((one) => hasStarted(one) && (isDown(one) || restartsOf(one) > 0));
+}
+
 export const engineWaitOf = (allocation: AllocListStub): string | undefined =>
   waitsForEngine(allocation) ? describeStoppedEngine("docker", [allocation.NodeName]) : undefined;
 
@@ -58,8 +64,18 @@ export function hasPassed(main: ObservedJob, version: Job, group: string): boole
   return new Set(proven.map(({ Name }) => Name)).size >= (findGroup(version, group)?.Count ?? 1);
 }
 
-export const hasFailed = (copy: AllocListStub): boolean =>
-  Boolean(copy.CrashingUntil) || !(copy.DeploymentStatus?.Healthy ?? restartsOf(copy) === 0);
+/** Crashes before a copy became healthy were a part of its start, as while its database restarted. */
+export function hasFailed(copy: AllocListStub): boolean {
+  const { Healthy, Timestamp } = copy.DeploymentStatus ?? {};
+  if (!Healthy) return Healthy === false || Boolean(copy.CrashingUntil) || restartsOf(copy) > 0;
+  const isEarlier = ({ Restarts, LastRestart }: TaskState): boolean =>
+    Restarts === 0 || Date.parse(LastRestart ?? "") <= Date.parse(Timestamp ?? "");
+  return Boolean(copy.CrashingUntil) && !statesOf(copy).every(isEarlier);
+}
+
+/** The least proof: it may have crashed since, as when the revert restarted its database. */
+export const wasOnceHealthy = (main: ObservedJob, version: Job, group: string): boolean =>
+  allocationsOf(main, version, group).some(({ DeploymentStatus }) => DeploymentStatus?.Healthy);
 
 /** Less than `hasPassed`, for a rollout that was cut short: a copy has become healthy, and none has failed. */
 export function wasPassing(main: ObservedJob, version: Job, group: string): boolean {

@@ -88,7 +88,7 @@ export function isOneWay(group: TaskGroup, earlier: TaskGroup): boolean {
 }
 
 /** Variables, commands and copied files. The path of a stored value follows from its content, so none is read. */
-export function hasSameValues(a: TaskGroup, b: TaskGroup): boolean {
+function hasSameValues(a: TaskGroup, b: TaskGroup): boolean {
   const valuesOf = ({ Tasks }: TaskGroup): unknown[] =>
     Tasks.map(({ Env, Secrets, Templates, Config }) => [
       Env,
@@ -103,6 +103,14 @@ export function hasSameValues(a: TaskGroup, b: TaskGroup): boolean {
 /** The groups of `version` that have other values in `other`. */
 export const withOtherValues = (version: Job, other: Job): TaskGroup[] =>
   version.TaskGroups.filter((group) => !hasSameValues(group, findGroup(other, group.Name) ?? group));
+
+/** Whether copies of both would run and be checked alike. A count, a name or a dependency may still differ. */
+export const hasSameTasks = (a: TaskGroup, b: TaskGroup): boolean =>
+  deepEqual([a.Tasks, a.Services], [b.Tasks, b.Services]);
+
+/** The groups of `version` that have other tasks in `other`. */
+export const withOtherTasks = (version: Job, other: Job): TaskGroup[] =>
+  version.TaskGroups.filter((group) => !hasSameTasks(group, findGroup(other, group.Name) ?? group));
 
 /** The services without a `healthcheck`. The check of `x-https` only shows that a port is open. */
 export const uncheckedServices = ({ Count, Tasks, Services }: TaskGroup): string[] =>

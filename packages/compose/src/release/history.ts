@@ -18,7 +18,7 @@ import {
   combine,
   hasCanaryWithPort,
   hasSameData,
-  hasSameValues,
+  hasSameTasks,
   isOneWay,
   isSameGroup,
   named,
@@ -118,21 +118,23 @@ function isFailedRename({ main, release }: Watch, failed: Job, group: TaskGroup)
   return hasOldName && release.Released?.includes(group.Name) === true && !lastWorking(main, failed, group, false);
 }
 
-/** Whether a copy is healthy with the group's new values, beside old copies that all fail with the earlier ones. */
-function needsNewValues(main: ObservedJob, failed: Job, earlier: TaskGroup): boolean {
+/** Whether a copy of the group's new version is healthy, while the old copies all fail, or did before the release. */
+function needsNewVersion({ main, release }: Watch, failed: Job, earlier: TaskGroup): boolean {
   const { Name } = earlier;
-  if (hasSameValues(earlier, findGroup(failed, Name) ?? earlier) || !wasPassing(main, failed, Name)) return false;
+  if (hasSameTasks(earlier, findGroup(failed, Name) ?? earlier) || !wasPassing(main, failed, Name)) return false;
   const copies = copiesOf(main, Name).filter((each) => each.ClientStatus !== "unknown" && hasStarted(each));
   const old = copies.filter(({ JobVersion }) => JobVersion < failed.Version);
-  return old.length > 0 && old.every(isDown) && copies.some(isHealthy);
+  const hasOldFailed = old.length > 0 ? old.every(isDown) : release.DownBefore?.includes(Name) === true;
+  return hasOldFailed && copies.some(isHealthy);
 }
 
 /**
- * A revert must not stop a service's only working copies, as after a change of a password. Those may rely on the new
+ * A revert must not stop a service's only working copies, as when the release corrects it. Those may rely on the new
  * version of any other service that works, so then only the rest returns. If no service is left to return, all do.
  */
-function sparingWhatWorks(main: ObservedJob, failed: Job, fallbacks: readonly TaskGroup[]): readonly TaskGroup[] {
-  if (!fallbacks.some((group) => needsNewValues(main, failed, group))) return fallbacks;
+function sparingWhatWorks(watch: Watch, failed: Job, fallbacks: readonly TaskGroup[]): readonly TaskGroup[] {
+  const { main } = watch;
+  if (!fallbacks.some((group) => needsNewVersion(watch, failed, group))) return fallbacks;
   const spared = fallbacks.map(
     (group) => (wasPassing(main, failed, group.Name) && findGroup(failed, group.Name)) || group,
   );
@@ -141,7 +143,7 @@ function sparingWhatWorks(main: ObservedJob, failed: Job, fallbacks: readonly Ta
 
 /** The groups of the version that follows a failed one. New services stay, and removed ones return. */
 export function revertedGroups(watch: Watch, failed: Job): TaskGroup[] {
-  const fallbacks = sparingWhatWorks(watch.main, failed, fallbacksOf(watch, failed, true));
+  const fallbacks = sparingWhatWorks(watch, failed, fallbacksOf(watch, failed, true));
   const kept = fallbacks.filter((group) => !isFailedRename(watch, failed, group));
   // If the failed version has found no node for a canary with the port, the old one would find none either.
   const groups = combine(kept, removedGroups(watch.main, failed), [], succeeds).map((group) =>

@@ -162,7 +162,7 @@ export interface StageMemory {
   followed?: number;
   /** The groups that the stage has to bring to the file's version. */
   released?: string[];
-  /** The groups that were down before the stage registered its version. */
+  /** See `ComposeRelease.DownBefore`. */
   downBefore?: string[];
   /** Older servers have ignored the request to revert the followed version. */
   needsCommand?: boolean;

@@ -2,7 +2,7 @@
 import { type ComposeRelease, deepEqual, findGroup, type Job } from "@steppe/structs";
 
 import { REVISION_META } from "../translation/revision.js";
-import { areSameGroups, hasAutoRevert, isSameGroup, namesOf, withOtherValues } from "./groups.js";
+import { areSameGroups, hasAutoRevert, isSameGroup, namesOf, withOtherTasks } from "./groups.js";
 
 export interface PastRelease {
   readonly version: Job;
@@ -15,8 +15,8 @@ export interface PastRelease {
   readonly outcome: "healthy" | "healthy in part" | "reverted" | "unfinished";
   /** The failed version whose place it has taken. */
   readonly revertOf: number | undefined;
-  /** The services that have the values of that failed version, and not those from before it. */
-  readonly keptValues: readonly string[];
+  /** The services that run as in that failed version, and not as before it. */
+  readonly notReverted: readonly string[];
   /** It differs from the version before only in numbers of copies. */
   readonly isScaling: boolean;
 }
@@ -59,8 +59,8 @@ export function followsFailure(versions: readonly Job[], version: Job, failed: J
   if (distance === 1) return true;
   const [before, revert] = [numbered(versions, version.Version - 1), numbered(versions, failed.Version + 1)];
   if (!before || !revert || version.ComposeRelease || !followsFailure(versions, before, failed)) return false;
-  const changed = namesOf(withOtherValues(version, before));
-  const others = withOtherValues(version, distance === 2 ? failed : revert);
+  const changed = namesOf(withOtherTasks(version, before));
+  const others = withOtherTasks(version, distance === 2 ? failed : revert);
   return changed.length > 0 && !others.some(({ Name }) => changed.includes(Name));
 }
 
@@ -92,8 +92,8 @@ export function releasesOf(versions: readonly Job[]): PastRelease[] {
     const before = numbered(versions, first.Version - 1);
     const outcome = outcomeOf(version, first, next);
     const failed = failedReleaseOf(versions, version);
-    const keptValues = failed ? keptValuesOf(versions, version, failed) : [];
-    return [{ version, first, outcome, revertOf: failed?.Version, keptValues, isScaling: isScaling(first, before) }];
+    const notReverted = failed ? notRevertedOf(versions, version, failed) : [];
+    return [{ version, first, outcome, revertOf: failed?.Version, notReverted, isScaling: isScaling(first, before) }];
   });
 }
 
@@ -103,10 +103,10 @@ function outcomeOf(version: Job, first: Job, next: Job | undefined): PastRelease
   return isRevert(next, version) ? "reverted" : "unfinished";
 }
 
-function keptValuesOf(versions: readonly Job[], version: Job, failed: Job): string[] {
+function notRevertedOf(versions: readonly Job[], version: Job, failed: Job): string[] {
   const earlier = numbered(versions, failed.Version - 1);
-  const returned = namesOf(withOtherValues(version, failed));
-  return earlier ? namesOf(withOtherValues(version, earlier)).filter((name) => !returned.includes(name)) : [];
+  const returned = namesOf(withOtherTasks(version, failed));
+  return earlier ? namesOf(withOtherTasks(version, earlier)).filter((name) => !returned.includes(name)) : [];
 }
 
 /** What the file said for this version. A revert has that of the last release that was not reverted. */

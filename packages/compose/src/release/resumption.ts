@@ -1,29 +1,29 @@
-// A release may follow a change that no revert undoes, such as a new password in a database. The new value may also be
-// the mistake, and only trying the old one tells. So up to three versions follow a failed one:
+// A service's old version may have stopped working: after a migration, a new password in a database, or by the bug
+// that the release was to correct. Only trying it tells. So up to three versions follow a failed one:
 //
 // 1. The revert.
-// 2. If the old values fail, the services that had not failed go forward again.
+// 2. If an old version fails, the services that had not failed go forward again.
 // 3. Those of them that had never been healthy, and fail now, return to the version that has worked before.
 import { NS_PER_MS } from "@steppe/shared";
-import { type AllocListStub, findGroup, type Job, restartsOf, type TaskGroup } from "@steppe/structs";
+import { findGroup, type Job, type TaskGroup } from "@steppe/structs";
 
 import {
   allocationsOf,
+  areFailing,
   copiesOf,
   hasFailed,
-  hasStarted,
-  isDown,
   isHealthy,
   lacksCopies,
   statesOf,
+  wasOnceHealthy,
   wasPassing,
 } from "./copies.js";
 import { hasStoppedDatabase, stopOf } from "./databases.js";
-import { combine, excludes, isOneWay, named, namesOf, startTimeMs, withOtherValues } from "./groups.js";
+import { combine, excludes, isOneWay, named, namesOf, startTimeMs, withOtherTasks } from "./groups.js";
 import type { Memory, ObservedJob } from "./model.js";
 import { lastedMs, REVERT_PATIENCE_MS } from "./watch.js";
 
-/** What a copy with old values gets beyond twice the start of the new one. */
+/** What a copy of the old version gets beyond twice the start of the new one. */
 const START_MARGIN_MS = 15_000;
 
 /** The second or third version after a failed one. */
@@ -62,20 +62,16 @@ export function isDue(
   return correction !== undefined && (failedMs > correction.failingMs || waitedMs > correction.patienceMs);
 }
 
-/** A copy that keeps crashing runs for a moment after each restart. */
-function areFailing(copies: readonly AllocListStub[]): boolean {
-  const known = copies.filter(({ ClientStatus }) => ClientStatus !== "unknown");
-  return !known.some(isHealthy) && known.some((one) => hasStarted(one) && (isDown(one) || restartsOf(one) > 0));
-}
-
 const longest = (times: readonly number[]): number => times.reduce((most, time) => Math.max(most, time), 0);
 
-/** All that were healthy with new values go forward together: they may share a value, and not all have a check. */
+/** All that were healthy in the release go forward together: they may share the cause, and not all have a check. */
 function resumptionOf(main: ObservedJob, failed: Job, revert: Job): Correction | undefined {
   const isFailing = ({ Name }: TaskGroup): boolean =>
     areFailing(copiesOf(main, Name).filter(({ JobVersion }) => JobVersion !== failed.Version));
-  const resumable = withOtherValues(failed, revert).filter(
-    (group) => wasPassing(main, failed, group.Name) || (isFailing(group) && isWorthTrying(main, failed, revert, group)),
+  const isBetter = (group: TaskGroup): boolean =>
+    isFailing(group) && (wasOnceHealthy(main, failed, group.Name) || isWorthTrying(main, failed, revert, group));
+  const resumable = withOtherTasks(failed, revert).filter(
+    (group) => wasPassing(main, failed, group.Name) || isBetter(group),
   );
   const failing = revert.TaskGroups.filter((group) => named(resumable, group.Name) && isFailing(group));
   if (failing.length === 0) return undefined;
@@ -83,7 +79,7 @@ function resumptionOf(main: ObservedJob, failed: Job, revert: Job): Correction |
     direction: "forward",
     groups: combine(resumable, revert.TaskGroups, namesOf(revert.TaskGroups), excludes),
     failing: namesOf(failing),
-    reason: `the old values no longer work for ${namesOf(failing).join(", ")}`,
+    reason: `the old version no longer works for ${namesOf(failing).join(", ")}`,
     failingMs: longest(failing.map((group) => recoveryTimeMs(main, failed, group))),
     isExcused: mayMissAnother(main, failed, revert, failing),
     patienceMs: Math.max(REVERT_PATIENCE_MS, longest(failing.map(startTimeMs))),
@@ -91,7 +87,7 @@ function resumptionOf(main: ObservedJob, failed: Job, revert: Job): Correction |
 }
 
 function retreatOf(main: ObservedJob, failed: Job, revert: Job, resumed: Job): Correction | undefined {
-  const failing = withOtherValues(resumed, revert).filter(
+  const failing = withOtherTasks(resumed, revert).filter(
     (group) =>
       !wasPassing(main, failed, group.Name) &&
       !isOneWay(group, findGroup(revert, group.Name) ?? group) &&
@@ -103,7 +99,7 @@ function retreatOf(main: ObservedJob, failed: Job, revert: Job, resumed: Job): C
     direction: "back",
     groups: combine(returning, resumed.TaskGroups, namesOf(resumed.TaskGroups), excludes),
     failing: namesOf(failing),
-    reason: `the new values do not work either for ${namesOf(failing).join(", ")}`,
+    reason: `the new version does not work either for ${namesOf(failing).join(", ")}`,
     failingMs: longest(failing.map(startTimeMs)),
     isExcused: mayMissAnother(main, failed, resumed, failing),
     patienceMs: REVERT_PATIENCE_MS + longest(failing.map(startTimeMs)),
@@ -120,9 +116,9 @@ function mayMissAnother(main: ObservedJob, failed: Job, current: Job, failing: r
   });
 }
 
-/** The outage lasts while the old values are tried, so their time follows from how long the new copy has needed. */
+/** The outage lasts while the old version is tried, so its time follows from how long the new copy has needed. */
 function recoveryTimeMs(main: ObservedJob, failed: Job, old: TaskGroup): number {
-  if (!wasPassing(main, failed, old.Name)) return startTimeMs(old);
+  if (!wasPassing(main, failed, old.Name) && !wasOnceHealthy(main, failed, old.Name)) return startTimeMs(old);
   const starts = allocationsOf(main, failed, old.Name).flatMap((copy) => {
     const healthyMs = copy.DeploymentStatus?.Healthy ? Date.parse(copy.DeploymentStatus.Timestamp ?? "") : NaN;
     return statesOf(copy).map(({ StartedAt }) => healthyMs - Date.parse(StartedAt ?? ""));

@@ -4,7 +4,7 @@ import { deploymentActive, findGroup, isCanary, type Job, type TaskGroup } from 
 
 import { copiesOf, deploymentOf, hasPassed, isHealthy, lacksCopies } from "./copies.js";
 import { hasStoppedDatabase } from "./databases.js";
-import { areSameGroups, imagesOf, isOneWay, isSameGroup, namesOf, withOtherValues } from "./groups.js";
+import { areSameGroups, imagesOf, isOneWay, isSameGroup, namesOf, withOtherTasks, withOtherValues } from "./groups.js";
 import { lastWorking, revertedGroups } from "./history.js";
 import type { ObservedJob, Step } from "./model.js";
 import { followsFailure } from "./releases.js";
@@ -88,7 +88,7 @@ function followSuccessor(watch: Watch, failed: Job, current: Job, registration: 
     return conclude(watch, failed, failed, "and was stopped or changed by somebody else");
   }
   const revert = main.versions.find(({ Version }) => Version === failed.Version + 1) ?? current;
-  const resumed = namesOf(withOtherValues(current, revert));
+  const resumed = namesOf(withOtherTasks(current, revert));
   const deployment = deploymentOf(main, current);
   const restored = current.TaskGroups.filter((group) => !isKeptIn(failed, group) || resumed.includes(group.Name));
   const isBack = restored.every(({ Name, Count }) => {

@@ -3,7 +3,7 @@ import { must } from "@steppe/shared";
 import { deepEqual, findGroup, type Job, type TaskGroup } from "@steppe/structs";
 
 import { jobsOf, type NamedGroup, type OneShot } from "../translation/translate.js";
-import { copiesOf, deploymentOf, isHealthy, lacksCopies } from "./copies.js";
+import { areFailing, copiesOf, deploymentOf, isHealthy, lacksCopies } from "./copies.js";
 import { allowancesOf, hasStoppedDatabase } from "./databases.js";
 import {
   areSameGroups,
@@ -187,7 +187,9 @@ function begin(situation: Situation, { released, reason }: Goal): Step | undefin
   if (question) return question;
   if (reason) situation.say("heading", reason);
   const unchanged = groups.filter((group) => isSameGroup(group, findGroup(running, group.Name)));
-  own.downBefore = namesOf(unchanged).filter((name) => lacksCopies(main, name));
+  own.downBefore = namesOf(groups).filter((name) =>
+    named(unchanged, name) ? lacksCopies(main, name) : areFailing(copiesOf(main, name)),
+  );
   const isUnchanged = running && !hasFailed && areSameGroups(groups, running.TaskGroups);
   const IsPartial = !areSameGroups(groups, situation.groups);
   const release = { ...situation.release, ...(IsPartial && { IsPartial }) };

@@ -113,6 +113,26 @@ describe("the revert of a release that has changed a password", () => {
     });
   });
 
+  test.each([
+    ["web", "before", NEW],
+    ["web", "after", NEW],
+    ["api", "before", NEW],
+    ["api", "after", MIXED],
+  ])("goes forward if web's old copy fails, and the new %s has crashed %s it was healthy", (name, when, expected) => {
+    const prepare = ({ allocations }) => {
+      for (const copy of allocations.filter(({ JobVersion, TaskGroup }) => JobVersion === 1 && TaskGroup !== "worker"))
+        copy.DeploymentStatus = { Healthy: true, Timestamp: "2026-01-01T00:00:20Z" };
+      const copy = allocations.findLast(({ TaskGroup }) => TaskGroup === name);
+      copy.CrashingUntil = 1;
+      Object.assign(copy.TaskStates[name], {
+        Restarts: 3,
+        LastRestart: `2026-01-01T00:00:${when === "before" ? 10 : 30}Z`,
+      });
+    };
+    const { groups } = look({ web: UNHEALTHY, prepare }).step;
+    expect(groups).toEqual(clusterWith([expected]).jobs.get("shop")!.versions[0].TaskGroups);
+  });
+
   const startedAt = (seconds: number) => ({
     TaskStates: { web: { StartedAt: new Date(seconds * 1000).toISOString(), Restarts: 0 } },
   });
@@ -157,13 +177,15 @@ describe("the revert of a release that has changed a password", () => {
     const { step, text } = look(state);
     const returned = [...OLD.slice(0, 2), MIXED[2]];
     expect(step.groups).toEqual(clusterWith([returned]).jobs.get("shop")!.versions[0].TaskGroups);
-    expect(text).toBe("The new values do not work either for web");
+    expect(text).toBe("The new version does not work either for web");
     expect(look({ later: [returned, MIXED, OLD], Status: "successful" }).text).toContain("a mix of its worker and");
   });
 
   test("takes no image back that may have changed its data, even if the proof of its health was collected", () => {
-    const prepare = ({ versions: [resumed] }) =>
-      Object.assign(resumed.TaskGroups[1].Tasks[0].Config, { image: "app:2", volumes: ["/srv/files:/files"] });
+    const prepare = ({ versions: [resumed, , failed] }) => {
+      for (const { TaskGroups } of [resumed, failed])
+        Object.assign(TaskGroups[1].Tasks[0].Config, { image: "app:2", volumes: ["/srv/files:/files"] });
+    };
     const state = { later: [MIXED, OLD], web: UNHEALTHY, hasWebPassed: false, sinceMs: { "failing 3": 0 }, prepare };
     expect(look(state).step).toEqual({ kind: "wait" });
   });
@@ -178,7 +200,7 @@ describe("the revert of a release that has changed a password", () => {
   test("is listed with the services that have kept the new values", () => {
     const { versions } = clusterWith([MIXED, OLD, NEW, OLD]).jobs.get("shop")!;
     Object.assign(versions[2], { ComposeRelease: {}, Stable: false });
-    expect(releasesOf(versions).map(({ revertOf, keptValues }) => [revertOf, keptValues])).toEqual([
+    expect(releasesOf(versions).map(({ revertOf, notReverted }) => [revertOf, notReverted])).toEqual([
       [1, ["web", "worker"]],
       [1, []],
       [undefined, []],
@@ -195,5 +217,42 @@ describe("the revert of a release that has changed a password", () => {
 
   test("names the services that it has spared", () => {
     expect(look({ later: [MIXED], Status: "successful" }).text).toContain("a mix of its web, worker and the version");
+  });
+});
+
+describe("the revert of a release that has changed only images", () => {
+  const file = (webTag: number, workerTag = webTag) => [
+    `web: { image: "app:${webTag}", healthcheck: { test: check } }`,
+    `worker: { image: "app:${workerTag}" }`,
+  ];
+  const groupsOf = (services) => clusterWith([services]).jobs.get("shop")!.versions[0].TaskGroups;
+  const StartedAt = "2026-01-01T00:00:00Z";
+
+  test.each([
+    ["keeps one whose old copies had all failed before it", ["web"], file(2, 1)],
+    ["is whole otherwise", [], file(1)],
+  ])("%s", (_name, downBefore, expected) => {
+    const observed = clusterWith([file(2), file(1)], { isStable: false });
+    const main = observed.jobs.get("shop")!;
+    for (const copy of main.allocations) {
+      copy.TaskStates[copy.TaskGroup].StartedAt = StartedAt;
+      copy.DeploymentStatus = { Healthy: copy.TaskGroup === "web" };
+    }
+    const situation = new Situation(wantedOf(file(2)), observed, { watchedMs: 0, own: { downBefore } }, {});
+    expect(revertOf(situation, main.versions[0])!.groups).toEqual(groupsOf(expected));
+  });
+
+  test("goes forward again with one that was healthy, once the old one has failed", () => {
+    const observed = clusterWith([file(1), file(2), file(1)], { isStable: false });
+    const main = observed.jobs.get("shop")!;
+    main.allocations[0].TaskStates.web = { Health: "unhealthy", StartedAt };
+    for (const TaskGroup of ["web", "worker"]) {
+      const [DeploymentStatus, TaskStates] = [{ Healthy: TaskGroup === "web" }, { [TaskGroup]: { StartedAt } }];
+      main.allocations.push({ TaskGroup, JobVersion: 1, DesiredStatus: "stop", DeploymentStatus, TaskStates });
+    }
+    const own = { failure: { code: 1 }, sinceMs: { "failing 2": 0 } };
+    const situation = new Situation(wantedOf(file(2)), observed, { watchedMs: 60_000, own }, {});
+    const step = followRevert(situation, main.versions[1], (groups) => ({ kind: "register", groups }));
+    expect(step.groups).toEqual(groupsOf(file(2, 1)));
   });
 });

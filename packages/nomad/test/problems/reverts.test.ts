@@ -236,7 +236,7 @@ describe("the revert of a Compose release that has changed a password", () => {
     expect(logins()).toEqual(["web new", "worker old"]);
     await report({ web: "healthy", worker: "healthy" });
     expect(await site.problems()).toMatchObject([
-      { Summary: expect.stringContaining("a mix of two releases"), Detail: expect.stringContaining("no longer work") },
+      { Summary: expect.stringContaining("a mix of two releases"), Detail: expect.stringContaining("no longer works") },
     ]);
   });
 

@@ -24,6 +24,8 @@ export class ReleasePromises {
   isRollingBack = false;
   /** The version of the schedule's last launch. */
   #launched: number | undefined;
+  /** The versions of the web service whose new copies fail their checks. */
+  readonly #brokenWeb = new Set<string | undefined>();
 
   constructor(private readonly siteOf: () => Site) {}
 
@@ -32,12 +34,21 @@ export class ReleasePromises {
     this.#registered = new Set(file.services.map(({ name }) => name).filter((name) => this.#registered.has(name)));
   }
 
+  breakWeb(isAtOnce: boolean): void {
+    for (const each of this.siteOf().processes.filter(({ env }) => env["ROLE"] === "web")) {
+      this.#brokenWeb.add(each.env["RELEASE"]);
+      each.isSick = isAtOnce;
+    }
+    if (isAtOnce) this.#hasDomainBeenServed = false;
+  }
+
   onLaunch(application: Application): void {
     const { story, processes } = this.siteOf();
     const { group, nodeName, env } = application;
     const { RELEASE: release = "", VOLUME: volume = "", BUG: bug = "" } = env;
     if (bug === "no-image") throw Object.assign(new Error("Failed to pull"), { recoverable: true });
     story.tell(`    ${group} starts on ${nodeName} (version ${release}${bug && `, ${bug}`})`);
+    if (env["ROLE"] === "web" && this.#brokenWeb.has(release)) application.isSick = true;
     if (group === "report") this.#launched = Number(release);
     if (this.isRollingBack && (group === "migrate" || env["ROLE"] === "db"))
       story.broken("a rollback leaves migrations and databases alone", `${group} starts`);

@@ -117,7 +117,7 @@ class Team {
   }
 
   async #release(
-    { change, failure, interruption, hasSchedule, rollback }: ScriptedRelease,
+    { change, failure, interruption, hasSchedule, rollback, breaksWeb }: ScriptedRelease,
     number: number,
   ): Promise<void> {
     const { site } = this;
@@ -140,6 +140,11 @@ class Team {
       promises.accept(file);
     }
     const before = promises.serving();
+    if (breaksWeb) {
+      site.story.tell(`  web's running image has stopped working ${breaksWeb}`);
+      promises.breakWeb(breaksWeb === "at once");
+      await site.sleep(SETTLE_MS);
+    }
     let end = await this.#command.run(file, this.#interference(interruption), interruption?.kind === "detached");
     if (end === "killed" && interruption?.kind === "killed and repeated") {
       site.story.tell("$ job run, with the same file");

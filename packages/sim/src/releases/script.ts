@@ -22,6 +22,11 @@ export interface ScriptedRelease {
    * storage goes down before the command instead, and returns after it. A revert is interrupted at its first step.
    */
   readonly interruption?: { readonly kind: (typeof INTERRUPTIONS)[number]; readonly registration: number } | undefined;
+  /**
+   * The running image of the web service stops working for good, as after a change of a password: before the command,
+   * or only in copies that start from then on. The change has to bring a new image.
+   */
+  readonly breaksWeb?: "at once" | "at its next start" | undefined;
   /** The file has a schedule, whose image is new in each release. */
   readonly hasSchedule?: boolean;
   /** If the release succeeds, the team returns to the last one that had succeeded before. */

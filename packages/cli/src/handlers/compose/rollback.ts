@@ -48,7 +48,7 @@ export async function listReleases(invocation: Invocation): Promise<number> {
   const versions = (await api.request("listJobVersions", { id })).Versions ?? [];
   const events = (await api.find("getJobTimeline", { id })) ?? [];
   const schedules = unreleasedSchedules(versions, project.rows);
-  const releases = releasesOf(versions).map(({ version, first, outcome, revertOf, keptValues, isScaling }) => ({
+  const releases = releasesOf(versions).map(({ version, first, outcome, revertOf, notReverted, isScaling }) => ({
     Release: version.Version,
     SubmitTime: version.SubmitTime,
     Author: events.find(({ Time, Submitter }) => Time === version.SubmitTime && Submitter)?.Submitter ?? "",
@@ -56,7 +56,7 @@ export async function listReleases(invocation: Invocation): Promise<number> {
     IsCurrent: version === versions[0],
     IsScaling: isScaling,
     RevertOf: revertOf ?? null,
-    KeptValues: keptValues,
+    NotReverted: notReverted,
     UnreleasedSchedules: version === versions[0] ? schedules : [],
     RollbackTo: rollbackTargetOf(first.ComposeRelease) ?? null,
     Services: servicesOf(version).map(({ task }) => ({
@@ -73,7 +73,7 @@ export async function listReleases(invocation: Invocation): Promise<number> {
       IsCurrent && "current",
       IsScaling && "scaling",
       RevertOf !== null && `revert of ${RevertOf}`,
-      release.KeptValues.length > 0 && `mixed: ${release.KeptValues.join(" ")} not reverted`,
+      release.NotReverted.length > 0 && `mixed: ${release.NotReverted.join(" ")} not reverted`,
       RollbackTo !== null && `rollback to ${RollbackTo}`,
     ];
     // A tag such as `latest` does not tell the releases apart.

@@ -70,6 +70,7 @@ const ComposeReleaseSchema = struct("ComposeRelease", {
   Released: list(str()),
   /** Those that ran before, and that the file no longer has. */
   Leaving: list(str()),
+  /** Before the version: the unchanged ones that lacked a copy, and the changed ones whose copies all failed. */
   DownBefore: list(str()),
   /** Those whose failure reverts nothing. */
   PauseOnFailure: list(str()),
