@@ -121,6 +121,14 @@ export const uncheckedServices = ({ Count, Tasks, Services }: TaskGroup): string
         !Services?.some(({ Checks }) => Checks?.some((each) => each.Type === "script" && each.TaskName === name)),
     );
 
+/** Many files name no `depends_on` for their database. Of two groups with storage, none waits for the other unasked. */
+export function mayNeed(group: TaskGroup, other: TaskGroup): boolean {
+  const dependsOn = (a: TaskGroup, b: TaskGroup): boolean =>
+    a.DependsOn?.some(({ Group }) => Group === b.Name) === true;
+  if (dependsOn(group, other) || dependsOn(other, group)) return dependsOn(group, other);
+  return writtenPlaces(other).length > 0 && writtenPlaces(group).length === 0;
+}
+
 /** How long after its start a copy may be unhealthy. */
 export const startTimeMs = (group: TaskGroup | undefined): number =>
   Math.max(UNHEALTHY_PATIENCE_MIN_MS, ((group?.Update?.HealthyDeadline ?? 0) - PULL_TIME_NS) / NS_PER_MS);

@@ -16,6 +16,7 @@ import {
   copiesOf,
   deploymentOf,
   engineWaitOf,
+  hasFailed,
   hasPassed,
   hasStarted,
   isDown,
@@ -27,6 +28,7 @@ import { faultsOf, stopOf } from "./databases.js";
 import {
   areSameGroups,
   isSameGroup,
+  mayNeed,
   named,
   namesOf,
   shareRoute,
@@ -264,8 +266,11 @@ class Rollout {
   #findFault(): Fault | undefined {
     const copies = this.#judged.flatMap((group) => this.#copies(group));
     const startedForMs = this.watch.lastedMs("started", copies.every(hasStarted));
+    const starting = this.#changed.filter((group) => this.#isStarting(group));
     const faults = copies.flatMap((allocation) => {
-      const text = this.#faultOf(allocation, startedForMs);
+      const group = findGroup(this.version, allocation.TaskGroup);
+      const isExcused = group !== undefined && starting.some((other) => mayNeed(group, other));
+      const text = this.#faultOf(allocation, startedForMs, isExcused);
       return text === undefined ? [] : { allocation, text };
     });
     const isUpdate = ({ TaskGroup }: AllocListStub): boolean => this.#hasWorkedBefore(TaskGroup);
@@ -274,12 +279,22 @@ class Rollout {
     return faults.find(({ allocation }) => isUpdate(allocation)) ?? (isUndecided ? undefined : faults[0]);
   }
 
-  #faultOf(allocation: AllocListStub, startedForMs: number): string | undefined {
+  /** Whether no new copy is healthy yet, and one is in its first start, which its `healthcheck` still allows. */
+  #isStarting(group: TaskGroup): boolean {
+    const copies = this.#copies(group);
+    const isFirstStart = (copy: AllocListStub): boolean =>
+      hasStarted(copy) && !copy.DeploymentStatus?.Healthy && !hasFailed(copy);
+    const isStarting = !copies.some(isHealthy) && copies.some(isFirstStart);
+    return this.watch.lastedMs(`start of ${group.Name}`, isStarting) <= startTimeMs(group) && isStarting;
+  }
+
+  /** `isExcused`: the copy may only miss a service that still starts, so its crashes and its time do not count yet. */
+  #faultOf(allocation: AllocListStub, startedForMs: number, isExcused: boolean): string | undefined {
     const { own, memory } = this.watch;
     const { ID, TaskGroup: name, ClientStatus } = allocation;
     const now = { restarts: restartsOf(allocation), sinceMs: memory.watchedMs };
     const all = (own.seen ??= {});
-    const seen = (all[ID] = isHealthy(allocation) || ClientStatus === "unknown" ? now : (all[ID] ?? now));
+    const seen = (all[ID] = isExcused || isHealthy(allocation) || ClientStatus === "unknown" ? now : (all[ID] ?? now));
     const stop = stopOf(allocation);
     if (stop) return `was stopped: ${stop.Message}`;
     if (ClientStatus === "failed") return "cannot start";

@@ -1,0 +1,50 @@
+import { expect, test } from "@jest/globals";
+
+import { judgeVersion } from "../../src/release/rollout.js";
+import { Situation } from "../../src/release/situation.js";
+import { clusterWith, database, wantedOf, web } from "./projects.js";
+
+const CHECK = "healthcheck: { test: check, start_period: 90s, interval: 1s, retries: 1 }";
+const DATABASE = (tag: number) => database("db", "data", `environment: { TAG: ${tag} }, ${CHECK}`);
+const CACHE = (tag: number) => `db: { image: "app:${tag}", ${CHECK} }`;
+
+/** Returns a function that judges a release of `db` and `web` at a time, when `web` has crashed so often. */
+function startRelease(file: (tag: number) => string[]) {
+  const observed = clusterWith([file(2), file(1)], { isStable: false });
+  const main = observed.jobs.get("shop")!;
+  const own: { released: string[]; failure?: { reason: string } } = { released: ["db", "web"] };
+  return (seconds: number, dbHealth: string, crashes: number) => {
+    const Events = [{ Type: "Terminated", ExitCode: 1 }];
+    const states = [
+      { Health: dbHealth, Restarts: 0 },
+      { Health: "unhealthy", Restarts: crashes, Events },
+    ];
+    for (const [at, copy] of main.allocations.entries()) {
+      const TaskStates = { [copy.TaskGroup]: { ...states[at], StartedAt: "2026-01-01T00:00:00Z" } };
+      Object.assign(copy, { ID: copy.TaskGroup, CreateIndex: 101, TaskStates });
+    }
+    judgeVersion(new Situation(wantedOf(file(2)), observed, { watchedMs: seconds * 1000, own }, {}), main.versions[0]);
+    return own.failure?.reason;
+  };
+}
+
+test.each([
+  ["has storage", (tag) => [DATABASE(tag), web("web", tag)]],
+  ["it depends on", (tag) => [CACHE(tag), `web: { image: "app:${tag}", depends_on: [db] }`]],
+])("a service's crashes count only after the start of one that %s", (_name, file) => {
+  const look = startRelease(file);
+  expect([look(0, "starting", 0), look(80, "starting", 20), look(85, "healthy", 21)]).toEqual(Array(3).fill(undefined));
+  expect(look(100, "healthy", 24)).toBe("web keeps crashing");
+});
+
+test("the start of any other service is no excuse", () => {
+  const look = startRelease((tag) => [CACHE(tag), web("web", tag)]);
+  expect([look(0, "starting", 0), look(15, "starting", 3)]).toEqual([undefined, "web keeps crashing"]);
+});
+
+test("a database that never becomes healthy is named as the fault", () => {
+  const look = startRelease((tag) => [DATABASE(tag), web("web", tag)]);
+  look(0, "starting", 0);
+  look(90, "starting", 20);
+  expect(look(120, "starting", 25)).toMatch(/^db does not become healthy/);
+});
