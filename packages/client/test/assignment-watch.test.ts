@@ -57,3 +57,41 @@ test("a query that waits for an index of another history is replaced by one for 
   await watch.stop();
   expect(indexes).toEqual(["0", "500", "0"]);
 });
+
+/** The IDs in the first list that the watch passes on, if the outage grows by these times during the queries. */
+async function firstAssigned(outagesMs: number[]): Promise<string[]> {
+  let [queries, outageMs] = [0, 0];
+  let assigned: string[] | undefined;
+  const request = () => {
+    outageMs += outagesMs[queries++] ?? 0;
+    return Promise.resolve({
+      data: [{ ID: `response-${queries}`, AllocModifyIndex: 500, ClientStatus: "pending" }],
+      index: 500,
+    });
+  };
+  const watch = new AssignmentWatch({
+    pool: { request } as unknown as ServerPool,
+    nodeId: "node",
+    onAssignments: (assignments) => {
+      assigned ??= assignments.map(({ ID }) => ID);
+      return Promise.resolve("unchanged");
+    },
+    onUnknownNode: () => undefined,
+    outageMs: () => outageMs,
+    clock: systemClock,
+    random: seededRandom(1),
+    logger: quietLogger,
+  });
+  watch.start();
+  await until(() => assigned);
+  await watch.stop();
+  return assigned!;
+}
+
+test.each([
+  ["counts without an outage", [], "response-1"],
+  ["is requested again if an outage may have delayed it", [20_000], "response-2"],
+  ["is requested again only once while heartbeats keep failing", [20_000, 5, 5, 5], "response-2"],
+])("a response %s", async (_name, outagesMs, id) => {
+  expect(await firstAssigned(outagesMs)).toEqual([id]);
+});

@@ -26,6 +26,7 @@ export function followServers(options: FollowOptions): AssignmentWatch {
     onAssignments: (assignments) => allocations.reconcile(assignments),
     onUnknownNode: () => registration.renew(),
     reconnectDelayMs: () => registration.reconnectDelayMs(),
+    outageMs: () => registration.outageMs,
   });
   registration.listen({
     onReconnect: () => {

@@ -18,6 +18,8 @@ export interface AssignmentWatchOptions extends NodeCallOptions {
   onUnknownNode: () => void;
   /** The delay after a failure, in addition to the back-off. None by default. */
   reconnectDelayMs?: () => number;
+  /** The sum of the times in which heartbeats have got no response. See `Registration.outageMs`. */
+  outageMs?: () => number;
 }
 
 /**
@@ -77,6 +79,7 @@ export class AssignmentWatch {
     }
     const { signal } = this.#query;
     const waitMs = this.#batcher.waiting || this.#afterOutage ? GATHER_MS : WAIT_MS;
+    const outageBeforeMs = this.#options.outageMs?.();
     try {
       const response = await pool.request<AssignmentRow[] | null>({
         method: "GET",
@@ -86,6 +89,12 @@ export class AssignmentWatch {
         canWait: true,
       });
       if (signal.aborted) return 0;
+      // TCP delivers a response from the start of an outage at its end, when its new allocations can have replacements.
+      // The next response counts in any case, so that a node whose heartbeats keep failing still gets its assignments.
+      if (!this.#afterOutage && response.index > this.#index && this.#options.outageMs?.() !== outageBeforeMs) {
+        this.#afterOutage = true;
+        return 0;
+      }
       const rows = response.data ?? [];
       // The stubs of older servers do not show whether a restore has lost the node's reports.
       const needsFullRows = this.#afterOutage && rows.some((row) => row.ClientStatus === undefined);
