@@ -407,6 +407,14 @@ test.each(["running", "complete"])("a replacement that has failed gives way to t
 test.each([
   ["fails", (replacement) => cluster.report(replacement, "failed")],
   ["is lost", () => Promise.resolve(cluster.cutOff(B))],
+  [
+    "is stopped by a drain",
+    async (replacement) => {
+      await cluster.server.ask("PUT", `/v1/node/${B}/drain`, { DrainSpec: { Deadline: -1 } });
+      await cluster.pass(2);
+      await cluster.report(replacement, "complete", endedWith({ Type: "Killing" }, EXITED));
+    },
+  ],
 ])("a late success counts if the replacement, which is not interrupted, %s", async (_name, end) => {
   const { original, replacement } = await replaceBatch();
   await bringBack();
