@@ -78,6 +78,12 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
     expect((await run(scriptOf(7400617))).commands).toContain("nodeDrain");
   });
 
+  test("with stop_on_client_after, and assignments that arrive at the end of an outage", async () => {
+    expect((await run(scriptOf(612))).story.join("\n")).toMatch(
+      /stop_on_client_after = 8s.*n2 is cut off.*on n2 is stopped/s,
+    );
+  });
+
   test("with a CSI plugin that has no controller", async () => {
     const { commands, story } = await run({ ...scriptOf(3, { jobs: ["db"], seconds: 10 }), hasController: false });
     expect([...commands]).toEqual(expect.arrayContaining(["csiClaimAttach", "csiClaimRelease"]));

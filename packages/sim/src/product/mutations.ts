@@ -418,6 +418,13 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     after: "const revert = undefined;",
   },
   {
+    name: "a replacement does not wait for stop_on_client_after",
+    needs: ["hasStopOnClient"],
+    file: `${RECONCILIATION}/classification.ts`,
+    before: "policy.stopAfterMs !== undefined && policy.lostAfterMs === 0",
+    after: "false",
+  },
+  {
     name: "one copy of several meets a dependency",
     needs: ["api"],
     file: `${RECONCILIATION}/dependencies.ts`,

@@ -27,6 +27,7 @@ import {
   withScalingLimits,
   withShortLostAfter,
   withSlowStop,
+  withStopOnClient,
 } from "./steps/job-features.js";
 import { inClusterNetwork, JOB_KINDS, type SimulatedJob } from "./steps/jobs.js";
 import { saveSnapshot } from "./steps/operator-steps.js";
@@ -164,6 +165,7 @@ function defineJobs(world: World, script: Script): SimulatedJob[] {
     .map((name) => must(JOB_KINDS[name], `no job ${name}`)(world.randomFor(`job ${name}`)))
     .map((job) => (script.hasProject && job.needs ? asProject(job, job.needs) : job))
     .map((job, at) => (script.hasLastOutage && at === 0 ? withShortLostAfter(job) : job))
+    .map((job) => (script.hasStopOnClient ? withStopOnClient(job, script.seed % 3 === 0 ? 8 : 4) : job))
     .map((job) => (script.hasSlowStops ? withSlowStop(job) : job))
     .map((job) => (script.hasLateExits ? withLateExits(job) : job))
     .map((job) => (script.hasLifecycle ? withLifecycle(job) : job))

@@ -21,6 +21,8 @@ const POLL_MS = 1000;
 
 /** A client's HTTP connections to the servers, on the simulated network. */
 export class SimulatedHttpClient implements JsonTransport {
+  /** Called for each request that has succeeded. */
+  onSuccess: ((request: JsonRequest) => void) | undefined;
   readonly #servers: Servers;
   readonly #process: SimulatedProcess;
   readonly #random: Random;
@@ -35,6 +37,7 @@ export class SimulatedHttpClient implements JsonTransport {
 
   async request<T>(request: JsonRequest): Promise<JsonResponse<T>> {
     const response = await this.#exchange(request);
+    if (response.status === 200) this.onSuccess?.(request);
     const headers = Object.entries(response.headers).map(([name, value]) => [name.toLowerCase(), value] as const);
     return readJsonResponse(request, response.status, Object.fromEntries(headers), await bodyText(response, Infinity));
   }

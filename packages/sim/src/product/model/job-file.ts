@@ -20,6 +20,7 @@ interface GroupFile {
   readonly Update?:
     { readonly Canary?: number; readonly AutoPromote?: boolean; readonly AutoRevert?: boolean } | null | undefined;
   readonly Migrate?: { readonly StartFirst?: boolean | undefined } | null | undefined;
+  readonly Disconnect?: { readonly StopOnClientAfter?: number | null | undefined } | null | undefined;
   readonly EphemeralDisk?: { readonly Sticky?: boolean; readonly Migrate?: boolean };
   readonly Networks?: readonly { readonly ReservedPorts?: readonly object[] | null | undefined }[] | null | undefined;
   readonly Volumes?: Readonly<Record<string, { readonly Type: string }>> | null | undefined;
@@ -67,6 +68,8 @@ export interface JobRules {
   readonly needsLicence: boolean;
   readonly hasTemplate: boolean;
   readonly dependency: string | undefined;
+  /** Infinity if its copies keep running on a node without servers. */
+  readonly stopOnClientAfterMs: number;
 }
 
 /** The resources of a main task, unless a release changes them. */
@@ -124,6 +127,7 @@ export function rulesOf(job: JobFile): JobRules {
     copiesMax: job.Namespace === QUOTA.namespace ? QUOTA.copies : Infinity,
     needsLicence: job.Constraints?.some(({ LTarget }) => LTarget.includes("licence")) === true,
     dependency: job.DependsOn?.[0]?.Job,
+    stopOnClientAfterMs: stopOnClientAfterMs(group),
   };
 }
 
@@ -137,6 +141,9 @@ function rolloutRulesOf(
   const startFirst = group?.Migrate?.StartFirst === true;
   return { canary: Canary, autoPromote: AutoPromote, autoRevert: AutoRevert, startFirst };
 }
+
+const stopOnClientAfterMs = (group: GroupFile | undefined): number =>
+  (group?.Disconnect?.StopOnClientAfter ?? Infinity) / 1e6;
 
 const needsOf = (group: GroupFile | undefined): Pick<JobRules, "volume" | "hasTemplate"> => ({
   volume: group?.Volumes?.["data"]?.Type,

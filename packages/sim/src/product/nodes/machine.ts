@@ -54,6 +54,9 @@ export class Machine implements Kernel {
   isCutOff = false;
   /** How often it was cut off. Only the last time decides when it is back. */
   cutOffs = 0;
+  /** When its agents have got a response to a heartbeat or a registration, and when the last of them started. */
+  readonly contactsMs: number[] = [];
+  agentStartedMs = 0;
   /** The timers of the applications; undefined while the machine is off. */
   #boot: SimulatedProcess | undefined;
   /** How many of the applications are of earlier boots. */

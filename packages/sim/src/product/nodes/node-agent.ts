@@ -32,6 +32,7 @@ import type { StorageSystem } from "./storage-system.js";
 
 const WRITE_MS = 1;
 const REPORT_MS = 5000;
+const CONTACT_PATH = /^\/v1\/node\/[^/]+\/(register|heartbeat)\b/;
 
 /**
  * One process of a node agent. Its registration, its reports, its runners, and its hooks for predecessors, volumes,
@@ -153,6 +154,11 @@ export class SimulatedNodeAgent {
     const { random, settings } = machine;
     const [clock, logger] = [this.#clock, this.#logger];
     const transport = new SimulatedHttpClient(servers, this.process, random, () => machine.isCutOff);
+    const { world } = servers.environment;
+    machine.agentStartedMs = world.nowMs;
+    transport.onSuccess = ({ path }) => {
+      if (CONTACT_PATH.test(path)) machine.contactsMs.push(world.nowMs);
+    };
     const done = (): Promise<void> => Promise.resolve();
     const refuse = (reason: string): Promise<void> => Promise.resolve(logger.error(`is refused: ${reason}`));
     return connectOver(

@@ -9,6 +9,7 @@ import type { ApplicationObserver, Machine } from "../nodes/machine.js";
 import type { Nodes } from "../nodes/nodes.js";
 import type { Story } from "../story/story.js";
 import { ChildPromises, wrongStart, wrongStop } from "./children.js";
+import { ClientStopPromises } from "./client-stops.js";
 import { changedAddress, missingNetwork } from "./cluster-network.js";
 import { wrongDeletion } from "./collection.js";
 import type { CommittedState } from "./committed-state.js";
@@ -41,6 +42,7 @@ export class Promises implements ApplicationObserver {
   readonly requests: RequestPromises;
   readonly #placements: PlacementPromises;
   readonly #departures: DeparturePromises;
+  readonly #clientStops: ClientStopPromises;
   readonly #deployments = new DeploymentPromises();
   readonly #retries = new RetryPromises();
   readonly #known: KnownRows;
@@ -63,6 +65,7 @@ export class Promises implements ApplicationObserver {
     this.#story = story;
     this.disruptions = new DisruptionPromises(state, nodes, story);
     this.#departures = new DeparturePromises(this.disruptions);
+    this.#clientStops = new ClientStopPromises(model, state, nodes);
     this.#placements = new PlacementPromises(state, nodes, story);
     this.requests = new RequestPromises(model, state, nodes);
     this.#promptWork = new PromptWork(state);
@@ -95,16 +98,19 @@ export class Promises implements ApplicationObserver {
     const alloc = this.#nodes.agentOn(machine)?.allocations.get(application.allocationId)?.allocation;
     if (alloc) this.#report(wrongRestart(application, machine, alloc));
     if (alloc) this.#report(earlyReplacement(alloc, this.#nodes, this.#model, this.#state));
+    if (alloc) this.#report(this.#clientStops.onLaunch(application, machine, alloc));
     this.#report(this.requests.onLaunch(application, machine));
   }
 
   onTick(): void {
     this.#report(this.#promptWork.overdue());
+    this.#report(this.#clientStops.overdue());
     for (const problem of this.requests.onTick()) this.#report(problem);
   }
 
   onTerminate(application: Application, machine: Machine): void {
-    if (application.task === MAIN_TASK) this.disruptions.onTerminate(application, machine);
+    if (application.task === MAIN_TASK && !this.#clientStops.mayStop(application, machine))
+      this.disruptions.onTerminate(application, machine);
   }
 
   beforeChange(): void {

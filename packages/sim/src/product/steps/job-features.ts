@@ -89,6 +89,18 @@ export const withShortLostAfter = (job: SimulatedJob): SimulatedJob =>
     }),
   );
 
+/** For a service, or batch work that is not launched. Such a group cannot also have `lost_after`. */
+export function withStopOnClient(job: SimulatedJob, seconds: number): SimulatedJob {
+  if (job.type.startsWith("sys") || job.launches) return job;
+  const Disconnect = { StopOnClientAfter: seconds * 1e9 };
+  const specification = (release: Release): object => {
+    const own = job.specification(release) as { TaskGroups: Group[] };
+    return { ...own, TaskGroups: own.TaskGroups.map((group) => ({ ...group, Disconnect })) };
+  };
+  const summary = job.summary.replace(/, lost_after = \d+s(, replace = false)?/, "");
+  return { ...job, summary: `${summary}, stop_on_client_after = ${seconds}s`, specification };
+}
+
 /** Two of three releases rename the groups, also back to a name that they have had. */
 export const withRenames = (job: SimulatedJob): SimulatedJob =>
   withGroups(job, "renamed groups", ({ Name }, { name }) => ({

@@ -102,6 +102,8 @@ export interface Script {
   readonly hasProject: boolean;
   /** Whether releases rename groups. Never with older servers, or in the cluster network. */
   readonly hasRenames: boolean;
+  /** Whether services and batch jobs have `stop_on_client_after`. */
+  readonly hasStopOnClient: boolean;
   /** Whether tasks take six seconds to stop. */
   readonly hasSlowStops: boolean;
   /** Whether drivers report exits late. Only tests set it. */
@@ -149,7 +151,8 @@ export function drawScript(seed: number, seconds = 30): Script {
       chance(random, isFault(name) ? faultShare : 0.45) || jobs.some((job) => STEPS_OF_JOBS[job]?.includes(name)),
   );
   const narrow = drawNarrowRun(seed) ?? drawBatchRun(seed) ?? drawRareRun(seed);
-  const enabled = narrow?.steps ?? broad;
+  const hasStopOnClient = chance(seededRandom(seed + 13_001_612), 0.12);
+  const enabled = [...(narrow?.steps ?? broad), ...(hasStopOnClient ? ["silenceNode"] : [])];
   const meanMs = Math.max(oneOf(random, 500, 1000, 2000), narrow ? 1000 : 0);
   const isCalm = narrow?.isCalm === true;
   const gapMs = (): number => (isCalm ? CALM_MS + exponential(random, 500) : exponential(random, meanMs));
@@ -175,6 +178,7 @@ export function drawScript(seed: number, seconds = 30): Script {
     jobs: narrow?.jobs ?? jobs,
     isNarrow: narrow !== undefined,
     isCalm,
+    hasStopOnClient,
     seconds,
     steps,
     ...features,
