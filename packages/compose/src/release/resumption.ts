@@ -118,7 +118,8 @@ function mayMissAnother(main: ObservedJob, failed: Job, current: Job, failing: r
 
 /** The outage lasts while the old version is tried, so its time follows from how long the new copy has needed. */
 function recoveryTimeMs(main: ObservedJob, failed: Job, old: TaskGroup): number {
-  if (!wasPassing(main, failed, old.Name) && !wasOnceHealthy(main, failed, old.Name)) return startTimeMs(old);
+  if (!wasPassing(main, failed, old.Name) && !wasOnceHealthy(main, failed, old.Name))
+    return failed.ComposeRelease?.DownBefore?.includes(old.Name) ? START_MARGIN_MS : startTimeMs(old);
   const starts = allocationsOf(main, failed, old.Name).flatMap((copy) => {
     const healthyMs = copy.DeploymentStatus?.Healthy ? Date.parse(copy.DeploymentStatus.Timestamp ?? "") : NaN;
     return statesOf(copy).map(({ StartedAt }) => healthyMs - Date.parse(StartedAt ?? ""));

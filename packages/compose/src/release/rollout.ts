@@ -186,7 +186,10 @@ class Rollout {
     const down = unfinished.filter(({ Name }) => lacksCopies(watch.main, Name));
     const isOverdue = watch.lastedMs("others", unfinished.length > 0) > UNHEALTHY_PATIENCE_MIN_MS;
     if (this.#isDeploying && down.length === 0 && !isOverdue) return WAIT;
-    const troubled = isOverdue ? unfinished : down;
+    // A copy that keeps crashing runs for a moment after each restart.
+    const isCrashing = (group: TaskGroup): boolean =>
+      down.length > 0 && this.#copies(group).some((copy) => copy.CrashingUntil && !isHealthy(copy));
+    const troubled = unfinished.filter((group) => isOverdue || down.includes(group) || isCrashing(group));
     for (const group of troubled) {
       const reason = this.#absenceOf(group) ?? `See ${watch.command("why")}`;
       watch.say("warning", `${group.Name} is not healthy, and this step has not changed it. ${reason}`);

@@ -171,6 +171,18 @@ describe("the revert of a release that has changed a password", () => {
     expect(look(state).step.kind).toBe(kind);
   });
 
+  test.each([
+    [["web"], "register"],
+    [[], "wait"],
+  ])("a start that was cut short is tried again sooner if %j failed before the release: %s", (DownBefore, kind) => {
+    const prepare = ({ versions: [revert, failed] }) => {
+      revert.SubmitTime = Date.parse("2026-01-01T00:00:05Z") * 1e6;
+      failed.ComposeRelease = { DownBefore };
+    };
+    const state = { web: UNHEALTHY, hasWebPassed: false, prepare, watchedMs: 20_000, sinceMs: { "failing 2": 0 } };
+    expect(look(state).step.kind).toBe(kind);
+  });
+
   test("takes an untried version back that fails too, and follows that", () => {
     const state = { later: [MIXED, OLD], web: UNHEALTHY, hasWebPassed: false, sinceMs: { "failing 3": 0 } };
     expect(look({ ...state, watchedMs: 60_000 }).step).toEqual({ kind: "wait" });

@@ -48,3 +48,14 @@ test("a database that never becomes healthy is named as the fault", () => {
   look(90, "starting", 20);
   expect(look(120, "starting", 25)).toMatch(/^db does not become healthy/);
 });
+
+test("a release of the database alone names a service that is between two crashes, beside one that is down", () => {
+  const file = (tag: number) => [DATABASE(tag), web(), "worker: { image: app }"];
+  const observed = clusterWith([file(2), file(1)], { isStable: false });
+  const main = observed.jobs.get("shop")!;
+  main.allocations[1].ClientStatus = "pending";
+  Object.assign(main.allocations[2], { CrashingUntil: 1, TaskStates: { worker: { Health: "starting" } } });
+  const situation = new Situation(wantedOf(file(2)), observed, { watchedMs: 0, own: { released: ["db"] } }, {});
+  expect(judgeVersion(situation, main.versions[0])).toBe("healthyInPart");
+  expect(situation.notes.at(-1).text).toMatch(/is healthy, except for web, worker$/);
+});
