@@ -52,16 +52,23 @@ export function firstVersionOf(versions: readonly Job[], version: Job): Job {
   return before && isAcceptance(version, before) ? before : version;
 }
 
-/** Whether the version is one of the three that can follow a failed one, whoever has registered it. */
+/** How many versions can follow a failed one. That one, and the one before it, must stay among the seven kept. */
+export const SUCCESSORS_MAX = 4;
+
+/** Whether the version is the revert of a failed one, or corrects that revert, whoever has registered it. */
 export function followsFailure(versions: readonly Job[], version: Job, failed: Job): boolean {
   const distance = version.Version - failed.Version;
-  if (version.Stop || distance < 1 || distance > 3) return false;
+  if (version.Stop || distance < 1 || distance > SUCCESSORS_MAX) return false;
   if (distance === 1) return true;
   const [before, revert] = [numbered(versions, version.Version - 1), numbered(versions, failed.Version + 1)];
   if (!before || !revert || version.ComposeRelease || !followsFailure(versions, before, failed)) return false;
+  return takesFrom(failed, version, before) || takesFrom(revert, version, before);
+}
+
+/** Whether the version changes tasks of the one before it, and only to those of `source`. */
+export function takesFrom(source: Job, version: Job, before: Job): boolean {
   const changed = namesOf(withOtherTasks(version, before));
-  const others = withOtherTasks(version, distance === 2 ? failed : revert);
-  return changed.length > 0 && !others.some(({ Name }) => changed.includes(Name));
+  return changed.length > 0 && !withOtherTasks(version, source).some(({ Name }) => changed.includes(Name));
 }
 
 /** The release that the version reverts, or whose revert it corrects. */

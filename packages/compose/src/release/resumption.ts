@@ -1,9 +1,11 @@
 // A service's old version may have stopped working: after a migration, a new password in a database, or by the bug
-// that the release was to correct. Only trying it tells. So up to three versions follow a failed one:
+// that the release was to correct. Only trying it tells. So these versions follow a failed one:
 //
 // 1. The revert.
 // 2. If an old version fails, the services that had not failed go forward again.
 // 3. Those of them that had never been healthy, and fail now, return to the version that has worked before.
+//
+// Services show their failures at different times, so the last two can repeat. No service goes forward twice.
 import { NS_PER_MS } from "@steppe/shared";
 import { findGroup, type Job, type TaskGroup } from "@steppe/structs";
 
@@ -21,12 +23,13 @@ import {
 import { hasStoppedDatabase, stopOf } from "./databases.js";
 import { combine, excludes, isOneWay, named, namesOf, startTimeMs, withOtherTasks } from "./groups.js";
 import type { Memory, ObservedJob } from "./model.js";
+import { SUCCESSORS_MAX } from "./releases.js";
 import { lastedMs, REVERT_PATIENCE_MS } from "./watch.js";
 
 /** What a copy of the old version gets beyond twice the start of the new one. */
 const START_MARGIN_MS = 15_000;
 
-/** The second or third version after a failed one. */
+/** A version that follows the revert of a failed one. */
 export interface Correction {
   readonly direction: "forward" | "back";
   /** All groups of that version. */
@@ -44,10 +47,10 @@ export interface Correction {
 
 /** What has to follow the current version, unless its failing groups recover. `failed` is the release before it. */
 export function correctionOf(main: ObservedJob, failed: Job): Correction | undefined {
-  const [current, before] = main.versions;
-  if (!current || !before || hasStoppedDatabase(main, current)) return undefined;
-  if (current.Version === failed.Version + 1) return resumptionOf(main, failed, current);
-  return current.Version === failed.Version + 2 ? retreatOf(main, failed, before, current) : undefined;
+  const successors = main.versions.filter(({ Version }) => Version > failed.Version);
+  const [current, revert] = [successors[0], successors.at(-1)];
+  if (!current || !revert || successors.length >= SUCCESSORS_MAX || hasStoppedDatabase(main, current)) return undefined;
+  return retreatOf(main, failed, revert, current) ?? resumptionOf(main, failed, revert, current);
 }
 
 /** Call it at every look at the current version, also without a correction, because it keeps the times. */
@@ -58,30 +61,34 @@ export function isDue(
   delayMs = 0,
 ): boolean {
   const waitedMs = lastedMs(memory, `revert ${current.Version}`, true) - delayMs;
-  const failedMs = lastedMs(memory, `failing ${current.Version}`, correction?.isExcused === false) - delayMs;
+  const failedMsFor = (direction: Correction["direction"]): number =>
+    lastedMs(memory, `${direction} ${current.Version}`, correction?.direction === direction && !correction.isExcused);
+  const failedMs = Math.max(failedMsFor("forward"), failedMsFor("back")) - delayMs;
   return correction !== undefined && (failedMs > correction.failingMs || waitedMs > correction.patienceMs);
 }
 
 const longest = (times: readonly number[]): number => times.reduce((most, time) => Math.max(most, time), 0);
 
 /** All that were healthy in the release go forward together: they may share the cause, and not all have a check. */
-function resumptionOf(main: ObservedJob, failed: Job, revert: Job): Correction | undefined {
+function resumptionOf(main: ObservedJob, failed: Job, revert: Job, current: Job): Correction | undefined {
   const isFailing = ({ Name }: TaskGroup): boolean =>
     areFailing(copiesOf(main, Name).filter(({ JobVersion }) => JobVersion !== failed.Version));
   const isBetter = (group: TaskGroup): boolean =>
     isFailing(group) && (wasOnceHealthy(main, failed, group.Name) || isWorthTrying(main, failed, revert, group));
-  const resumable = withOtherTasks(failed, revert).filter(
-    (group) => wasPassing(main, failed, group.Name) || isBetter(group),
+  const wasResumed = (group: TaskGroup): boolean =>
+    main.versions.some((each) => each.Version > revert.Version && named(withOtherTasks(each, revert), group.Name));
+  const resumable = withOtherTasks(failed, current).filter(
+    (group) => !wasResumed(group) && (wasPassing(main, failed, group.Name) || isBetter(group)),
   );
-  const failing = revert.TaskGroups.filter((group) => named(resumable, group.Name) && isFailing(group));
+  const failing = current.TaskGroups.filter((group) => named(resumable, group.Name) && isFailing(group));
   if (failing.length === 0) return undefined;
   return {
     direction: "forward",
-    groups: combine(resumable, revert.TaskGroups, namesOf(revert.TaskGroups), excludes),
+    groups: combine(resumable, current.TaskGroups, namesOf(current.TaskGroups), excludes),
     failing: namesOf(failing),
     reason: `the old version no longer works for ${namesOf(failing).join(", ")}`,
     failingMs: longest(failing.map((group) => recoveryTimeMs(main, failed, group))),
-    isExcused: mayMissAnother(main, failed, revert, failing),
+    isExcused: mayMissAnother(main, failed, current, failing),
     patienceMs: Math.max(REVERT_PATIENCE_MS, longest(failing.map(startTimeMs))),
   };
 }

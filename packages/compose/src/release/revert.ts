@@ -7,7 +7,7 @@ import { hasStoppedDatabase } from "./databases.js";
 import { areSameGroups, imagesOf, isOneWay, isSameGroup, namesOf, withOtherTasks, withOtherValues } from "./groups.js";
 import { lastWorking, revertedGroups } from "./history.js";
 import type { ObservedJob, Step } from "./model.js";
-import { followsFailure } from "./releases.js";
+import { followsFailure, takesFrom } from "./releases.js";
 import { type Correction, correctionOf, isDue } from "./resumption.js";
 import { obstacleOf, REVERT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
 
@@ -113,7 +113,7 @@ function followSuccessor(watch: Watch, failed: Job, current: Job, registration: 
     return conclude(watch, failed, current, `and ${subject} is not healthy. See ${watch.command("why")}`);
   watch.showProgress(
     "revert",
-    current.Version === failed.Version + 2
+    current !== revert && takesFrom(failed, current, main.versions[1] ?? revert)
       ? `Going forward again with what had not failed: ${resumed.join(", ")}`
       : "Returning to the version before",
   );

@@ -167,7 +167,7 @@ describe("the revert of a release that has changed a password", () => {
       allocations.at(-2).DeploymentStatus.Timestamp = `2026-01-01T00:00:${String(startSeconds).padStart(2, "0")}Z`;
       Object.assign(allocations[2], worker);
     };
-    const state = { web: UNHEALTHY, prepare, watchedMs: seconds * 1000, sinceMs: { "failing 2": 0 } };
+    const state = { web: UNHEALTHY, prepare, watchedMs: seconds * 1000, sinceMs: { "forward 2": 0 } };
     expect(look(state).step.kind).toBe(kind);
   });
 
@@ -179,12 +179,12 @@ describe("the revert of a release that has changed a password", () => {
       revert.SubmitTime = Date.parse("2026-01-01T00:00:05Z") * 1e6;
       failed.ComposeRelease = { DownBefore };
     };
-    const state = { web: UNHEALTHY, hasWebPassed: false, prepare, watchedMs: 20_000, sinceMs: { "failing 2": 0 } };
+    const state = { web: UNHEALTHY, hasWebPassed: false, prepare, watchedMs: 20_000, sinceMs: { "forward 2": 0 } };
     expect(look(state).step.kind).toBe(kind);
   });
 
   test("takes an untried version back that fails too, and follows that", () => {
-    const state = { later: [MIXED, OLD], web: UNHEALTHY, hasWebPassed: false, sinceMs: { "failing 3": 0 } };
+    const state = { later: [MIXED, OLD], web: UNHEALTHY, hasWebPassed: false, sinceMs: { "back 3": 0 } };
     expect(look({ ...state, watchedMs: 60_000 }).step).toEqual({ kind: "wait" });
     const { step, text } = look(state);
     const returned = [...OLD.slice(0, 2), MIXED[2]];
@@ -193,12 +193,25 @@ describe("the revert of a release that has changed a password", () => {
     expect(look({ later: [returned, MIXED, OLD], Status: "successful" }).text).toContain("a mix of its worker and");
   });
 
+  test("goes forward once more for a service whose old version fails later than the others, but never twice", () => {
+    const ONLY_WORKER = [...OLD.slice(0, 2), NEW[2]];
+    const prepare = ({ versions }) => (versions.at(-3).SubmitTime = Date.parse("2026-01-01T00:00:05Z") * 1e6);
+    const sinceMs = { "forward 3": 0, "forward 4": 0 };
+    const state = { web: UNHEALTHY, hasWebPassed: false, prepare, sinceMs };
+    const { step } = look({ ...state, later: [ONLY_WORKER, OLD] });
+    expect(step.groups).toEqual(clusterWith([MIXED]).jobs.get("shop")!.versions[0].TaskGroups);
+    expect(look({ later: [MIXED, ONLY_WORKER, OLD] }).text).toBe(
+      "Going forward again with what had not failed: web, worker",
+    );
+    expect(look({ ...state, later: [ONLY_WORKER, MIXED, OLD] }).step).toEqual({ kind: "wait" });
+  });
+
   test("takes no image back that may have changed its data, even if the proof of its health was collected", () => {
     const prepare = ({ versions: [resumed, , failed] }) => {
       for (const { TaskGroups } of [resumed, failed])
         Object.assign(TaskGroups[1].Tasks[0].Config, { image: "app:2", volumes: ["/srv/files:/files"] });
     };
-    const state = { later: [MIXED, OLD], web: UNHEALTHY, hasWebPassed: false, sinceMs: { "failing 3": 0 }, prepare };
+    const state = { later: [MIXED, OLD], web: UNHEALTHY, hasWebPassed: false, sinceMs: { "back 3": 0 }, prepare };
     expect(look(state).step).toEqual({ kind: "wait" });
   });
 
@@ -262,7 +275,7 @@ describe("the revert of a release that has changed only images", () => {
       const [DeploymentStatus, TaskStates] = [{ Healthy: TaskGroup === "web" }, { [TaskGroup]: { StartedAt } }];
       main.allocations.push({ TaskGroup, JobVersion: 1, DesiredStatus: "stop", DeploymentStatus, TaskStates });
     }
-    const own = { failure: { code: 1 }, sinceMs: { "failing 2": 0 } };
+    const own = { failure: { code: 1 }, sinceMs: { "forward 2": 0 } };
     const situation = new Situation(wantedOf(file(2)), observed, { watchedMs: 60_000, own }, {});
     const step = followRevert(situation, main.versions[1], (groups) => ({ kind: "register", groups }));
     expect(step.groups).toEqual(groupsOf(file(2, 1)));
