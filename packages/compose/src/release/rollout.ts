@@ -312,6 +312,7 @@ class Rollout {
     const isOverdue = waitedMs > allowedMs && (this.#isReplacement(name) || !this.#isDeploying);
     if (!isOverdue) return undefined;
     const cause = engineWaitOf(allocation) ?? databaseWaitOf(allocation);
+    if (cause === undefined && now.restarts > seen.restarts) return crashText(allocation);
     return `does not become healthy. ${cause ?? "If it needs longer, raise `start_period` of its `healthcheck`"}`;
   }
 

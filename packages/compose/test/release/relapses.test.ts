@@ -65,3 +65,12 @@ test("a release that the run still waits for is reverted, although its deploymen
   look.version.Stable = false;
   expect(look.revert()).toEqual({ kind: "register", image: "app:1" });
 });
+
+test.each([
+  [0, /raise `start_period`/],
+  [2, /^web keeps crashing$/m],
+])("a copy that is not healthy in time, after %d crashes, gets the right reason", (crashes, text) => {
+  const look = startRelease(false);
+  look(0, "starting", 0);
+  expect(look(300, "starting", crashes)).toEqual({ verdict: "failed", text: expect.stringMatching(text) });
+});
