@@ -54,7 +54,7 @@ unlessMissing(missing).describe("an iproute2 that prints nothing for an empty li
   });
 });
 
-unlessMissing(missing ?? missingPrograms("tc", "iptables")).describe("a node's setup", () => {
+unlessMissing(missing ?? missingPrograms("tc", "iptables", "dpkg")).describe("a node's setup", () => {
   test("filters an interface that has replaced another, restores routing rules, and notices the loss of each table", () => {
     const program = `import { execSync } from "node:child_process";
       import { LinuxSetup } from "./packages/client/dist/cluster-network/node-setup.js";
@@ -70,6 +70,8 @@ unlessMissing(missing ?? missingPrograms("tc", "iptables")).describe("a node's s
         console.log(name, run("tc filter show dev NAME egress; ip link del NAME").includes("bpf"));
       }
       const rules = String(execSync("ip rule | sort"));
+      const filters = () => String(execSync("tc filter show dev steppe-vxlan egress")).includes("bpf");
+      for (const to of ["0.3.1", "0.2.0"]) console.log(to, execSync("sh scripts/package/prerm upgrade " + to) && filters());
       execSync("ip rule del pref 4649; ip rule del pref 4647");
       setup.distrust();
       await apply();
@@ -91,7 +93,7 @@ unlessMissing(missing ?? missingPrograms("tc", "iptables")).describe("a node's s
     const args = ["--net", process.execPath, "--input-type=module", "-e", program];
     const output = execFileSync("unshare", args, { cwd: ROOT, env: { PATH: process.env.PATH }, encoding: "utf8" });
     expect(output).toBe(
-      "veth1 true\nveth2 true\nrules true\nmangle false true\nfilter false true\nnat false true\nsaved false true\n",
+      "veth1 true\nveth2 true\n0.3.1 true\n0.2.0 false\nrules true\nmangle false true\nfilter false true\nnat false true\nsaved false true\n",
     );
   });
 });
