@@ -129,6 +129,16 @@ describe("a client that is cut off", () => {
     expect(state.liveAllocs(job)).toHaveLength(1);
   });
 
+  test("has more time if they take long to exit", () => {
+    // With the 5 seconds of `kill_timeout`, that is 27 seconds more than the node's head start.
+    const { state, job, alloc } = prepared({ StopAfterClientDisconnect: 60e9, ShutdownDelay: 30e9 });
+    setNode(state, alloc.NodeID, "down");
+    const { createdEvaluations } = state.settle(state.evaluation(job, "node-update"));
+    expect(createdEvaluations[0]?.WaitUntil).toBe("2027-01-15T08:01:27Z");
+    state.nowMs += 86_000;
+    expect(state.evaluate(state.evaluation(job)).plan).toBeNull();
+  });
+
   test("without a disconnect block is as good as down", () => {
     const { state, job, alloc } = prepared({});
     cutOff(state, job, alloc);

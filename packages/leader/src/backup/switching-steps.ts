@@ -1,7 +1,7 @@
 // The steps that fill new volumes, and take the old ones from their users.
 import { registryLoginOf } from "@steppe/server-context";
 import type { ServerContext } from "@steppe/server-context";
-import { groupBy, NS_PER_MS } from "@steppe/shared";
+import { groupBy } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
 import {
   type Allocation,
@@ -12,6 +12,7 @@ import {
   EvalTrigger,
   findGroup,
   groupVolumeUses,
+  stopTimeMs,
   HostVolumeState,
   isUnresponsiveNode,
   NodeEligibility,
@@ -104,7 +105,10 @@ export async function stopAllocations(context: ServerContext, allocs: readonly A
 }
 
 export async function stopUsers(run: StepRun): Promise<StepResult> {
-  const longestMs = usersOf(run).reduce((longest, alloc) => Math.max(longest, stopTimeMs(alloc)), 0);
+  const longestMs = usersOf(run).reduce(
+    (longest, { Job, TaskGroup }) => Math.max(longest, stopTimeMs(findGroup(Job, TaskGroup))),
+    0,
+  );
   // A drain may have marked one long ago, which now needs another evaluation.
   const unknown = usersOf(run).filter(({ ClientStatus }) => ClientStatus === AllocClientStatus.unknown);
   if (unknown.length > 0) await moveAllocations(run.context, unknown, EvalTrigger.allocStop, withoutDelay);
@@ -116,11 +120,6 @@ export async function stopUsers(run: StepRun): Promise<StepResult> {
     return name === undefined ? undefined : errors.notStopped({ name });
   });
   return {};
-}
-
-function stopTimeMs({ Job, TaskGroup }: Allocation): number {
-  const { Tasks = [], ShutdownDelay } = findGroup(Job, TaskGroup) ?? {};
-  return Tasks.reduce((ns, task) => ns + task.KillTimeout + task.ShutdownDelay, ShutdownDelay ?? 0) / NS_PER_MS;
 }
 
 /** The last look before the switch, which is the entry that ends this step. */

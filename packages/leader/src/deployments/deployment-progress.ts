@@ -6,7 +6,6 @@ import {
   parseTimestampMs,
   rescheduleDecision,
 } from "@steppe/scheduler";
-import { NS_PER_MS } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
@@ -22,7 +21,7 @@ import {
   JobType,
   isStopping,
   serverTerminal,
-  type TaskGroup,
+  stopTimeMs,
 } from "@steppe/structs";
 
 import { newIdAndTime, type RowSource } from "../evaluations/job-evaluation.js";
@@ -78,15 +77,8 @@ export function awaitedStopMs(view: ReadView, { ID, Namespace, JobID, TaskGroups
   if (PlacedAllocs > HealthyAllocs && !allocs.some(isUnstarted)) return 0;
   return allocs
     .filter(isStopping)
-    .reduce((longest, alloc) => Math.max(longest, stopMs(findGroup(alloc.Job, alloc.TaskGroup))), 0);
+    .reduce((longest, alloc) => Math.max(longest, stopTimeMs(findGroup(alloc.Job, alloc.TaskGroup))), 0);
 }
-
-/** Tasks can stop one after the other: the leader, the other main tasks, and the sidecars. */
-const stopMs = (group: TaskGroup | undefined): number =>
-  (group?.Tasks ?? []).reduce(
-    (sum, { ShutdownDelay, PreStop, KillTimeout }) => sum + ShutdownDelay + (PreStop?.Timeout ?? 0) + KillTimeout,
-    group?.ShutdownDelay ?? 0,
-  ) / NS_PER_MS;
 
 /** A group's progress deadline begins with its first allocation. Infinity if it has none. */
 export function progressDeadlineMs(group: DeploymentState): number {

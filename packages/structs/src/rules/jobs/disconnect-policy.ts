@@ -3,6 +3,7 @@ import { NS_PER_MS } from "@steppe/shared";
 
 import type { Allocation } from "../../objects/allocations/allocation.js";
 import { findGroup } from "../../objects/jobs/find-group.js";
+import type { TaskGroup } from "../../objects/jobs/task-group.js";
 import type { Node } from "../../objects/nodes/node.js";
 import { AllocClientStatus, isUnreachableNode } from "../../objects/status.js";
 
@@ -10,7 +11,7 @@ import { AllocClientStatus, isUnreachableNode } from "../../objects/status.js";
 export interface DisconnectPolicy {
   /** How long allocations may be unknown before they count as lost; 0 when they are lost at once. */
   readonly lostAfterMs: number;
-  /** After how long a disconnected client stops its allocations; undefined if it does not. */
+  /** How long after its node's loss the client must have stopped the allocation; undefined if it does not stop it. */
   readonly stopAfterMs: number | undefined;
   /** Whether unknown allocations are replaced. */
   readonly replace: boolean;
@@ -20,15 +21,26 @@ export interface DisconnectPolicy {
 
 const NO_POLICY: DisconnectPolicy = { lostAfterMs: 0, stopAfterMs: undefined, replace: true, reconcile: "best_score" };
 
+/** The servers give a node up at least so long after its last contact, with the default `heartbeat_grace`. */
+const HEAD_START_MS = 8000;
+
+/** The longest that a copy takes to exit. Tasks can stop one after the other: the leader, the others, the sidecars. */
+export const stopTimeMs = (group: TaskGroup | undefined): number =>
+  (group?.Tasks ?? []).reduce(
+    (sum, { ShutdownDelay, PreStop, KillTimeout }) => sum + ShutdownDelay + (PreStop?.Timeout ?? 0) + KillTimeout,
+    group?.ShutdownDelay ?? 0,
+  ) / NS_PER_MS;
+
 /** The policy that an allocation was placed with. */
 export function disconnectPolicy(alloc: Pick<Allocation, "Job" | "TaskGroup">): DisconnectPolicy {
   const group = findGroup(alloc.Job, alloc.TaskGroup);
   if (!group) return NO_POLICY;
   const { Disconnect: block } = group;
   const stopAfterNs = block ? block.StopOnClientAfter : group.StopAfterClientDisconnect;
+  const exitMs = stopAfterNs ? Math.max(0, stopTimeMs(group) - HEAD_START_MS) : 0;
   return {
     lostAfterMs: (block ? block.LostAfter : (group.MaxClientDisconnect ?? 0)) / NS_PER_MS,
-    stopAfterMs: stopAfterNs === null ? undefined : stopAfterNs / NS_PER_MS,
+    stopAfterMs: stopAfterNs === null ? undefined : stopAfterNs / NS_PER_MS + exitMs,
     replace: block ? (block.Replace ?? true) : !group.PreventRescheduleOnLost,
     reconcile: block?.Reconcile || "best_score",
   };
