@@ -38,7 +38,7 @@ volumes: { pgdata: {} }
 `;
 
 /** The site and the worker are in one step of a release, and the site's new copy starts beside the old one. */
-const sideBySide = (name: string) => `
+const sideBySide = (name: string, workerRules = "") => `
 name: ${name}
 x-app: &app
   image: busybox:1
@@ -47,7 +47,7 @@ x-app: &app
   expose: [80]
 services:
   ${name}-store: { <<: *app, command: "sh -c 'mkdir -p /tmp; touch /tmp/old; httpd -f -h /tmp'" }
-  ${name}-worker: { <<: *app, command: "\${COMMAND}" }
+  ${name}-worker: { <<: *app, command: "\${COMMAND}", ${workerRules} }
   ${name}-site:
     <<: *app
     command: sleep inf
@@ -140,6 +140,31 @@ unlessMissing(missingForDockerMachine).describe("a release that changes a passwo
     },
     300_000,
   );
+
+  test("keeps a service whose old copy has failed in the release, also once that copy is stopped", async () => {
+    const [site, store] = ["late-site", "late-store"];
+    // The worker has no canary, so the site's old copy is stopped before the worker crashes.
+    const rules =
+      'deploy: { update_config: { monitor: "${MONITOR}", order: stop-first }, restart_policy: { delay: 1s } }';
+    writeFileSync(machine.path("compose.yaml"), sideBySide("late", rules));
+    const first = { LOGIN: "old", COMMAND: "sleep inf", MONITOR: "3s" };
+    expect(await machine.steppe("compose up", first)).toMatchObject({ code: 0 });
+    const [old] = machine.containers(site);
+    const COMMAND = `sh -c 'until wget -qO- ${store}/crash; do sleep 1; done; exit 1'`;
+    const { outcome } = machine.begin("compose up", { LOGIN: "new", COMMAND, MONITOR: "4m" });
+    const copy = await until(() => machine.containers(site).find((id) => id !== old), "the new copy");
+    inside(store, "rm /tmp/old");
+    const copies = async () => JSON.parse((await machine.steppe("job allocs -json late")).output);
+    const hasFailed = ({ JobVersion, TaskStates }) => JobVersion === 0 && TaskStates[site]?.Health === "unhealthy";
+    await until(async () => (await copies()).some(hasFailed), "the old copy to fail");
+    inside(store, "touch /tmp/new");
+    await until(() => !machine.containers(site).includes(old), "the old copy to stop");
+    inside(store, "touch /tmp/crash");
+    const { code, output } = await outcome;
+    expect(output).toContain(`a mix of its ${site}`);
+    expect(output).not.toContain("no longer works for");
+    expect([code, machine.containers(site)]).toEqual([1, [copy]]);
+  }, 300_000);
 
   test.each(["running", "restarted"])(
     "ends with a service's new image if the old one fails when it is %s",

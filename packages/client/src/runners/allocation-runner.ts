@@ -67,6 +67,7 @@ export class AllocationRunner implements AllocationContext {
   #confirmed: boolean;
   /** The allocation's hooks are being ensured, or have been. */
   #begun = false;
+  #healthAfterStop: PresentHealth | undefined;
   #detached = false;
   #isDone = false;
   #markDone: () => void = () => undefined;
@@ -332,7 +333,10 @@ export class AllocationRunner implements AllocationContext {
   clientUpdate(): AllocClientUpdate {
     const { status, description } = this.status;
     const health = this.#tasks.halted ? PresentHealth.unhealthy : this.#monitor.health;
-    const Health = this.signal.aborted ? undefined : health;
+    // A revert needs to know whether the copies that a release has replaced were still working.
+    if (!this.signal.aborted && health === PresentHealth.unhealthy) this.#healthAfterStop = health;
+    if (!this.signal.aborted && health === PresentHealth.healthy) this.#healthAfterStop = undefined;
+    const Health = this.signal.aborted ? this.#healthAfterStop : health;
     const states = [...this.#tasks.states()].map(([name, state]) => [name, { ...state, Health }] as const);
     return {
       ID: this.id,

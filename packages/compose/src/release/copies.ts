@@ -23,7 +23,10 @@ export const isHealthy = (allocation: AllocListStub): boolean =>
 
 /** Not the opposite of `isHealthy`: a copy that is updated in place has no health while its checks start again. */
 export const isDown = (allocation: AllocListStub): boolean =>
-  allocation.ClientStatus !== "running" ||
+  allocation.ClientStatus !== "running" || isUnhealthy(allocation);
+
+/** Of a stopped copy: whether it was so before its stop. */
+export const isUnhealthy = (allocation: AllocListStub): boolean =>
   statesOf(allocation).some(({ Health }) => Health === PresentHealth.unhealthy);
 
 /** A copy that keeps crashing runs for a moment after each restart. */

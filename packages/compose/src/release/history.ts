@@ -9,6 +9,7 @@ import {
   hasStarted,
   isDown,
   isHealthy,
+  isUnhealthy,
   mayHaveStarted,
   wasPassing,
 } from "./copies.js";
@@ -118,14 +119,24 @@ function isFailedRename({ main, release }: Watch, failed: Job, group: TaskGroup)
   return hasOldName && release.Released?.includes(group.Name) === true && !lastWorking(main, failed, group, false);
 }
 
-/** Whether a copy of the group's new version is healthy, while the old copies all fail, or did before the release. */
+/** Whether a copy of the group's new version is healthy, while the old copies all fail, or did until their end. */
 function needsNewVersion({ main, release }: Watch, failed: Job, earlier: TaskGroup): boolean {
   const { Name } = earlier;
   if (hasSameTasks(earlier, findGroup(failed, Name) ?? earlier) || !wasPassing(main, failed, Name)) return false;
   const copies = copiesOf(main, Name).filter((each) => each.ClientStatus !== "unknown" && hasStarted(each));
   const old = copies.filter(({ JobVersion }) => JobVersion < failed.Version);
-  const hasOldFailed = old.length > 0 ? old.every(isDown) : release.DownBefore?.includes(Name) === true;
-  return hasOldFailed && copies.some(isHealthy);
+  const hadOldFailed = (): boolean =>
+    release.DownBefore?.includes(Name) === true || hadReplacedFailed(main, failed, Name);
+  return copies.some(isHealthy) && (old.length > 0 ? old.every(isDown) : hadOldFailed());
+}
+
+/** Only a stop after a canary tells: without one, the old copy may have missed a service that was restarting. */
+function hadReplacedFailed({ allocations }: ObservedJob, failed: Job, name: string): boolean {
+  if (!findGroup(failed, name)?.Update?.Canary) return false;
+  const replaced = allocations.filter(
+    (each) => each.TaskGroup === name && each.JobVersion < failed.Version && each.ModifyIndex > failed.JobModifyIndex,
+  );
+  return replaced.length > 0 && replaced.every(isUnhealthy);
 }
 
 /**

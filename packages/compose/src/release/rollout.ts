@@ -276,6 +276,11 @@ class Rollout {
       const text = this.#faultOf(allocation, startedForMs, isExcused);
       return text === undefined ? [] : { allocation, text };
     });
+    // A revert would stop the correction of a service that is down, and return to a version that is known to fail.
+    const isCorrection = ({ Name }: TaskGroup): boolean =>
+      this.watch.release.DownBefore?.includes(Name) === true &&
+      !faults.some((one) => one.allocation.TaskGroup === Name);
+    if (starting.some(isCorrection)) return undefined;
     const isUpdate = ({ TaskGroup }: AllocListStub): boolean => this.#hasWorkedBefore(TaskGroup);
     // The fault of a new service ends the command without a revert, so the verdict on the others comes first.
     const isUndecided = copies.some((each) => isUpdate(each) && !isHealthy(each) && each.ClientStatus !== "unknown");

@@ -254,15 +254,18 @@ describe("the revert of a release that has changed only images", () => {
   const StartedAt = "2026-01-01T00:00:00Z";
 
   test.each([
-    ["keeps one whose old copies had all failed before it", ["web"], file(2, 1)],
-    ["is whole otherwise", [], file(1)],
-  ])("%s", (_name, downBefore, expected) => {
+    ["keeps one whose old copies had all failed before it", ["web"], [undefined], file(2, 1)],
+    ["keeps one whose old copies had all failed when they were replaced", [], ["unhealthy", "unhealthy"], file(2, 1)],
+    ["is whole if one of them still worked", [], ["unhealthy", undefined], file(1)],
+  ])("%s", (_name, downBefore, oldHealths, expected) => {
     const observed = clusterWith([file(2), file(1)], { isStable: false });
     const main = observed.jobs.get("shop")!;
     for (const copy of main.allocations) {
       copy.TaskStates[copy.TaskGroup].StartedAt = StartedAt;
       copy.DeploymentStatus = { Healthy: copy.TaskGroup === "web" };
     }
+    const stopped = { TaskGroup: "web", JobVersion: 0, ModifyIndex: 101, DesiredStatus: "stop" };
+    for (const Health of oldHealths) main.allocations.push({ ...stopped, TaskStates: { web: { Health } } });
     const situation = new Situation(wantedOf(file(2)), observed, { watchedMs: 0, own: { downBefore } }, {});
     expect(revertOf(situation, main.versions[0])!.groups).toEqual(groupsOf(expected));
   });

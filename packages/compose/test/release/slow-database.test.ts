@@ -9,10 +9,10 @@ const DATABASE = (tag: number) => database("db", "data", `environment: { TAG: ${
 const CACHE = (tag: number) => `db: { image: "app:${tag}", ${CHECK} }`;
 
 /** Returns a function that judges a release of `db` and `web` at a time, when `web` has crashed so often. */
-function startRelease(file: (tag: number) => string[]) {
+function startRelease(file: (tag: number) => string[], downBefore: string[] = []) {
   const observed = clusterWith([file(2), file(1)], { isStable: false });
   const main = observed.jobs.get("shop")!;
-  const own: { released: string[]; failure?: { reason: string } } = { released: ["db", "web"] };
+  const own = { released: ["db", "web"], downBefore, failure: undefined };
   return (seconds: number, dbHealth: string, crashes: number) => {
     const Events = [{ Type: "Terminated", ExitCode: 1 }];
     const states = [
@@ -40,6 +40,12 @@ test.each([
 test("the start of any other service is no excuse", () => {
   const look = startRelease((tag) => [CACHE(tag), web("web", tag)]);
   expect([look(0, "starting", 0), look(15, "starting", 3)]).toEqual([undefined, "web keeps crashing"]);
+});
+
+test("no other service's failure cuts short the start of one that was down before the release", () => {
+  const look = startRelease((tag) => [CACHE(tag), web("web", tag)], ["db"]);
+  expect([look(0, "starting", 0), look(40, "starting", 9)]).toEqual([undefined, undefined]);
+  expect(look(41, "healthy", 9)).toBe("web keeps crashing");
 });
 
 test("a database that never becomes healthy is named as the fault", () => {

@@ -86,7 +86,7 @@ export const TaskStateSchema = struct("TaskState", {
   Events: list(TaskEventSchema),
   Paused: str(),
   RollingRestart: extension(ptr(RollingRestartSchema)),
-  /** The `PresentHealth` of the task's running allocation. Servers of every release store a task's state whole. */
+  /** The allocation's `PresentHealth`. Only `unhealthy` outlasts a stop. Older servers store a task's state whole. */
   Health: extension(str()),
   DatabaseFault: extension(ptr(DatabaseFaultSchema)),
 });
