@@ -2,7 +2,13 @@ import type { ResponseOf, RowOf } from "@steppe/api";
 import { namespaceFlag } from "@steppe/shared";
 import type { AllocMetric, AwaitedJob, Evaluation } from "@steppe/structs";
 import { failureReason, isServing } from "@steppe/structs/outcomes";
-import { deploymentActive, isHeldUpByRegion, RESERVED_BY_NODE, wasReverted } from "@steppe/structs/status";
+import {
+  deploymentActive,
+  isHeldUpByRegion,
+  RESERVED_BY_NODE,
+  terminalStatus,
+  wasReverted,
+} from "@steppe/structs/status";
 
 import { idText, nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
@@ -204,7 +210,8 @@ function monitorDeployment(
     // The reason can be one that this command has just removed.
     if (isHeldUpByRegion(deployment) && state.hasLasted(DEPLOYMENT_QUIET_MS))
       return unfinished(deployment.StatusDescription, `${commandFor("status", jobOf(deployment))} shows all regions`);
-    if (deployment.Status === "running" && waitsForPromotion(deployment)) {
+    const mayPromote = deployment.Status === "running" && waitsForPromotion(deployment);
+    if (mayPromote && !hasLostCanary(deployment, await readAllocations())) {
       const region = deployment.IsMultiregion && api.region ? ` -region ${api.region}` : "";
       const promote = `\`steppe deployment promote${region}${namespaceFlag(deployment.Namespace)} ${idText(id, verbose)}\``;
       return { code: EXIT.done, text: `Canaries are healthy; run ${promote} to continue` };
@@ -247,6 +254,14 @@ function waitsForPromotion({ TaskGroups }: Deployment): boolean {
     groups.some((group) => group.DesiredCanaries > 0 && !group.Promoted && !group.AutoPromote) &&
     groups.every((group) => group.HealthyAllocs >= group.DesiredCanaries)
   );
+}
+
+/** A deployment goes on counting a healthy canary that a drain has stopped, but a promotion does not. */
+function hasLostCanary({ TaskGroups }: Deployment, rows: readonly RowOf<"listDeploymentAllocations">[]): boolean {
+  const healthy = rows.filter((row) => row.DeploymentStatus?.Healthy && !terminalStatus(row));
+  const lacksOne = ([name, { DesiredCanaries, Promoted }]: [string, Deployment["TaskGroups"][string]]): boolean =>
+    !Promoted && healthy.filter(({ TaskGroup }) => TaskGroup === name).length < DesiredCanaries;
+  return rows.length > 0 && Object.entries(TaskGroups).some(lacksOne);
 }
 
 function deploymentLines({ Status, StatusDescription, TaskGroups }: Deployment): string[] {
