@@ -243,6 +243,20 @@ describe("a version that changes a group and one that depends on it", () => {
     expect(state.releases).toEqual(["api1", "api1", "api2", "web1", "web1", "web2"]);
   });
 
+  test.each([
+    ["a Compose release", { Released: [] }, ["api2", "web1"]],
+    ["a Compose rollback", { Released: [], IsRollback: true }, ["api2", "web2"]],
+  ])("as %s with the tasks of a version that was given up", (_name, ComposeRelease, started) => {
+    const state = running(stack(1));
+    state.run(stack(2));
+    state.becomeHealthy();
+    state.run(stack(1));
+    state.becomeHealthy();
+    expect(state.releases).toEqual(["api1", "web1"]);
+    state.run({ ...stack(2), ComposeRelease });
+    expect(state.releases).toEqual(started);
+  });
+
   test("does not wait for a group that is only updated in place", () => {
     const state = running(stack(1));
     state.run(stack(2, {}, {}, 1));

@@ -55,7 +55,10 @@ function startedVersions(view: ReadView, job: Job, group: TaskGroup, allocs: rea
   if (!running) return [...new Set(allocs.filter((alloc) => !terminalStatus(alloc)).map((alloc) => alloc.Job))];
   // The allocations of the version that a revert returns to may have been collected.
   const stable = earlierVersions(view, job).filter(({ Stable, Version }) => Stable && Version < running.Version);
-  return [...new Set(allocs.map((alloc) => alloc.Job)), running, ...stable];
+  // A Compose release that repeats a failed one keeps its order. Its reverts and rollbacks must not wait.
+  const keepsOrder = job.ComposeRelease && !job.ComposeRelease.IsRollback;
+  const recent = keepsOrder ? allocs.filter((alloc) => !terminalStatus(alloc)) : allocs;
+  return [...new Set(recent.map((alloc) => alloc.Job)), running, ...stable];
 }
 
 /** A human-readable reason why a dependency of the job with the key `dependent` is not met; undefined if it is met. */
