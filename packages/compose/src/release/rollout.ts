@@ -13,6 +13,7 @@ import {
 } from "@steppe/structs";
 
 import {
+  areFailing,
   copiesOf,
   deploymentOf,
   engineWaitOf,
@@ -278,13 +279,18 @@ class Rollout {
     });
     // A revert would stop the correction of a service that is down, and return to a version that is known to fail.
     const isCorrection = ({ Name }: TaskGroup): boolean =>
-      this.watch.release.DownBefore?.includes(Name) === true &&
-      !faults.some((one) => one.allocation.TaskGroup === Name);
+      this.#isOldVersionDown(Name) && !faults.some((one) => one.allocation.TaskGroup === Name);
     if (starting.some(isCorrection)) return undefined;
     const isUpdate = ({ TaskGroup }: AllocListStub): boolean => this.#hasWorkedBefore(TaskGroup);
     // The fault of a new service ends the command without a revert, so the verdict on the others comes first.
     const isUndecided = copies.some((each) => isUpdate(each) && !isHealthy(each) && each.ClientStatus !== "unknown");
     return faults.find(({ allocation }) => isUpdate(allocation)) ?? (isUndecided ? undefined : faults[0]);
+  }
+
+  #isOldVersionDown(name: string): boolean {
+    const { main, release } = this.watch;
+    const old = copiesOf(main, name).filter(({ JobVersion }) => JobVersion < this.version.Version);
+    return old.length > 0 ? areFailing(old) : release.DownBefore?.includes(name) === true;
   }
 
   /** Whether no new copy is healthy yet, and one is in its first start, which its `healthcheck` still allows. */

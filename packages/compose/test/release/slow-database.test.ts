@@ -9,17 +9,20 @@ const DATABASE = (tag: number) => database("db", "data", `environment: { TAG: ${
 const CACHE = (tag: number) => `db: { image: "app:${tag}", ${CHECK} }`;
 
 /** Returns a function that judges a release of `db` and `web` at a time, when `web` has crashed so often. */
-function startRelease(file: (tag: number) => string[], downBefore: string[] = []) {
+function startRelease(file: (tag: number) => string[], downBefore: string[] = [], oldHealth?: string) {
   const observed = clusterWith([file(2), file(1)], { isStable: false });
   const main = observed.jobs.get("shop")!;
   const own = { released: ["db", "web"], downBefore, failure: undefined };
+  const copies = [...main.allocations];
+  const oldState = { Health: oldHealth, StartedAt: "2026-01-01T00:00:00Z" };
+  if (oldHealth) main.allocations.push({ ...copies[0], ID: "old", JobVersion: 0, TaskStates: { db: oldState } });
   return (seconds: number, dbHealth: string, crashes: number) => {
     const Events = [{ Type: "Terminated", ExitCode: 1 }];
     const states = [
       { Health: dbHealth, Restarts: 0 },
       { Health: "unhealthy", Restarts: crashes, Events },
     ];
-    for (const [at, copy] of main.allocations.entries()) {
+    for (const [at, copy] of copies.entries()) {
       const TaskStates = { [copy.TaskGroup]: { ...states[at], StartedAt: "2026-01-01T00:00:00Z" } };
       Object.assign(copy, { ID: copy.TaskGroup, CreateIndex: 101, TaskStates });
     }
@@ -42,8 +45,11 @@ test("the start of any other service is no excuse", () => {
   expect([look(0, "starting", 0), look(15, "starting", 3)]).toEqual([undefined, "web keeps crashing"]);
 });
 
-test("no other service's failure cuts short the start of one that was down before the release", () => {
-  const look = startRelease((tag) => [CACHE(tag), web("web", tag)], ["db"]);
+test.each([
+  ["was down before the release", ["db"], undefined],
+  ["has an old copy that fails", [], "unhealthy"],
+])("no other service's failure cuts short the start of one that %s", (_name, downBefore, oldHealth) => {
+  const look = startRelease((tag) => [CACHE(tag), web("web", tag)], downBefore, oldHealth);
   expect([look(0, "starting", 0), look(40, "starting", 9)]).toEqual([undefined, undefined]);
   expect(look(41, "healthy", 9)).toBe("web keeps crashing");
 });
