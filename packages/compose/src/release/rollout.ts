@@ -1,8 +1,10 @@
 // Judges a version of the main job by the services that the release changes.
 import {
   type AllocListStub,
+  type AwaitedJob,
   databaseWaitOf,
   deploymentActive,
+  type Evaluation,
   findGroup,
   isCanary,
   type Job,
@@ -250,9 +252,25 @@ class Rollout {
       watch.say("heading", `Version ${version.Version} has found no node`);
       return this.#fail(2, `${namesOf(withoutNode).join(", ")} has found no node`);
     }
+    const stall = isBlocked ? undefined : this.#stalledBy(evaluation);
+    if (watch.lastedMs("stalled", stall !== undefined) > startTimeMs(findGroup(version, stall?.Group ?? "")) && stall) {
+      const reason = `${stall.TaskGroup} waits for ${stall.Group}, which was not healthy before this release`;
+      watch.say("heading", `${reason}. Correct that first, or remove it from \`depends_on\`. ${why}`);
+      return this.#fail(1, reason);
+    }
     if (watch.lastedMs("no deadline", !this.#isDeploying) > PATIENCE_MAX_MS)
       return watch.end(1, `Job "${version.ID}" is not healthy. ${why}`);
     return WAIT;
+  }
+
+  /** A dependency that is down and that the release does not change, once no other change can still correct it. */
+  #stalledBy(evaluation: Evaluation | undefined): AwaitedJob | undefined {
+    if (!this.#changed.every((group) => this.#copies(group).every(isHealthy))) return undefined;
+    const { main, release } = this.watch;
+    return evaluation?.AwaitedJobs?.find(
+      ({ Group }) =>
+        release.DownBefore?.includes(Group) && !named(this.#changed, Group) && areFailing(copiesOf(main, Group)),
+    );
   }
 
   #hasWorkedBefore(name: string): boolean {

@@ -71,3 +71,24 @@ test("a release of the database alone names a service that is between two crashe
   expect(judgeVersion(situation, main.versions[0])).toBe("healthyInPart");
   expect(situation.notes.at(-1).text).toMatch(/is healthy, except for web, worker$/);
 });
+
+test.each([
+  [["db"], "web waits for db, which was not healthy before this release"],
+  [[], expect.stringMatching(/^db does not become healthy/)],
+])(
+  "a release whose change waits for an unchanged service that fails names it, if %j was down before",
+  (downBefore, reason) => {
+    const file = (tag: number) => [CACHE(1), `web: { image: "app:${tag}", depends_on: [db] }`];
+    const observed = clusterWith([file(2), file(1)], { isStable: false });
+    const main = observed.jobs.get("shop")!;
+    main.allocations[0].TaskStates.db = { Health: "unhealthy", StartedAt: "2026-01-01T00:00:00Z" };
+    main.allocations[1].JobVersion = 0;
+    main.evaluations.push({ Status: "blocked", AwaitedJobs: [{ TaskGroup: "web", Group: "db" }] });
+    const own = { released: ["db", "web"], downBefore, failure: undefined };
+    const reasons = [0, 60_000, 120_000].map((watchedMs) => {
+      judgeVersion(new Situation(wantedOf(file(2)), observed, { watchedMs, own }, {}), main.versions[0]);
+      return own.failure?.reason;
+    });
+    expect(reasons).toEqual([undefined, undefined, reason]);
+  },
+);
