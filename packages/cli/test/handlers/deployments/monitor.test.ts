@@ -18,7 +18,7 @@ const agent: RequestListener = (request, response) => {
 };
 
 function responseTo(path: string): unknown {
-  if (path.endsWith("/allocations")) return [];
+  if (path.includes("/allocations")) return [];
   return states.length > 1 ? states.shift() : states[0];
 }
 
