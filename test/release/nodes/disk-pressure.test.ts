@@ -6,10 +6,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
-import { afterEach, beforeEach, expect } from "@jest/globals";
+import { afterEach, beforeEach, expect, jest } from "@jest/globals";
 import type { Allocation, Task } from "@steppe/structs";
 
 import type { ClientConfig } from "../../../packages/client/src/config/config.js";
+import { UsageBaselines } from "../../../packages/client/src/disk/usage-baselines.js";
 import { startClient, startServer, stopAgents } from "../../../packages/client/test/agents.js";
 import type { FakeServer } from "../../../packages/client/test/fake-server.js";
 import { allocation, recordingLogger, shellTask } from "../../../packages/client/test/fixtures.js";
@@ -45,6 +46,7 @@ beforeEach(async () => {
 
 afterEach(async () => {
   witnesses.delete(logText);
+  jest.restoreAllMocks();
   await stopAgents();
   disk.unmount();
   rmSync(scratch, { recursive: true, force: true });
@@ -182,6 +184,25 @@ test.each([
   await until(() => reserveMB() < 50 && freeMB() >= 12 && isLow(), "the agent to use its reserve");
   expect(sizes()).toEqual([170, 40]);
   expect(services.map(({ ID }) => server.updates.get(ID)?.ClientStatus)).toEqual(["running", "running"]);
+});
+
+test("a service that has just written keeps its files when another program fills the disk during a measurement", async () => {
+  await startNode();
+  await until(() => reserveMB() === 50, "the reserve");
+  const go = join(scratch, "go");
+  const grow = (mb: number): string => `fallocate -l ${mb}M ../alloc/data/file`;
+  const row = service(`${grow(70)}; until [ -e ${go} ]; do sleep 0.1; done; ${grow(170)}; sleep 3600`);
+  const sizeMB = (): number => (statSync(fileOf(row, "alloc/data/file"), { throwIfNoEntry: false })?.size ?? 0) / MB;
+  // A measurement ends with this write, which takes long on a busy disk.
+  jest.spyOn(UsageBaselines.prototype, "save").mockImplementation(async () => {
+    if (sizeMB() === 70) writeFileSync(go, "");
+    if (sizeMB() === 170 && freeMB() > 100) disk.fill();
+  });
+  server.assign(row);
+
+  await until(() => reserveMB() < 50 && freeMB() >= 12 && isLow(), "the agent to use its reserve");
+  expect([sizeMB(), server.updates.get(row.ID)?.ClientStatus]).toEqual([170, "running"]);
+  expect(logText()).not.toContain("stopping an allocation");
 });
 
 test("an agent starts on a full disk, and stops the task that takes whatever is freed", async () => {

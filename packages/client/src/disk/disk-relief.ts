@@ -6,7 +6,7 @@ import type { AllocationRunner } from "../runners/allocation-runner.js";
 import * as events from "../tasks/task-events.js";
 import type { MeasuredDisk } from "./allocation-files.js";
 import type { DiskReserve } from "./disk-reserve.js";
-import { type Eviction, fastestGrowth, largestExcess } from "./eviction-choice.js";
+import { chooseEviction, type Eviction } from "./eviction-choice.js";
 import { amountText, describeEviction } from "./eviction-reason.js";
 import type { UsageBaselines } from "./usage-baselines.js";
 import { type SurveyOptions, UsageSurvey } from "./usage-survey.js";
@@ -39,7 +39,8 @@ export class DiskRelief {
   readonly #reserve: DiskReserve | undefined;
   readonly #baselines: UsageBaselines;
   readonly #survey: UsageSurvey;
-  #measured: { used: number; atMs: number; wasBelowLimit: boolean };
+  /** `available` is set to Infinity to get the next measurement of a nearly full disk at once. */
+  #measured: { used: number; available: number; atMs: number };
   #collectingSinceMs: number | undefined;
   readonly #evictingSinceMs = new Map<AllocationRunner, number>();
   #isDecided = true;
@@ -55,7 +56,7 @@ export class DiskRelief {
     this.#reserve = reserve;
     this.#baselines = baselines;
     this.#survey = new UsageSurvey(options, disk, baselines, () => this.#reserved);
-    this.#measured = { used: baselines.diskUsed ?? -Infinity, atMs: this.#nowMs, wasBelowLimit: false };
+    this.#measured = { used: baselines.diskUsed ?? -Infinity, available: Infinity, atMs: this.#nowMs };
   }
 
   /** A node that was nearly full before the agent's restart must not take work meanwhile. */
@@ -90,7 +91,7 @@ export class DiskRelief {
     await this.#fillReserve(space, limits);
   }
 
-  /** A measurement is expensive, so the next one waits until the free space has changed by an eighth. */
+  /** A measurement is expensive, so the next one waits until the free space changes by an eighth or passes a limit. */
   #isMeasurementDue(space: DiskSpace, { minFree, critical }: DiskLimits): boolean {
     const [last, used, { available }] = [this.#measured, space.used - this.#reserved, space];
     const ageMs = this.#nowMs - last.atMs;
@@ -99,12 +100,13 @@ export class DiskRelief {
     const step = isSettling ? critical / 4 : Math.max(available / 8, critical / 4);
     if (used - last.used >= step) return true;
     if (available >= minFree) return (this.#baselines.diskUsed ?? 0) - used >= step;
-    return !last.wasBelowLimit || ageMs >= REMEASURE_MS;
+    const hasPassedLimit = last.available >= (available < critical ? critical : minFree);
+    return hasPassedLimit || ageMs >= REMEASURE_MS;
   }
 
   async #measure(space: DiskSpace, { minFree }: DiskLimits): Promise<void> {
     const { used, available } = space;
-    this.#measured = { used: used - this.#reserved, atMs: this.#nowMs, wasBelowLimit: available < minFree };
+    this.#measured = { used: used - this.#reserved, available, atMs: this.#nowMs };
     this.#isDecided = false;
     if (available < 2 * minFree && this.#collectingSinceMs === undefined) {
       this.#collectingSinceMs = this.#nowMs;
@@ -123,11 +125,8 @@ export class DiskRelief {
     const evicting = [...this.#evictingSinceMs].flatMap(([runner, sinceMs]) => (isRecent(sinceMs) ? [runner] : []));
     const isCritical = available < limits.critical;
     if (survey.hasNews || !this.#isDecided || isCritical) {
-      const usages = survey.usages();
-      // The space that is being freed may be enough.
       const isFreeing = evicting.length > 0 || isCollecting;
-      const excess = isFreeing ? undefined : largestExcess(usages, available, limits);
-      const eviction = excess ?? fastestGrowth(usages, available, limits);
+      const eviction = chooseEviction(survey.usages(), available, limits, isFreeing);
       this.#isDecided = !isFreeing;
       if (eviction) return this.#evict(eviction, available, limits);
     }
@@ -157,7 +156,7 @@ export class DiskRelief {
     inBackground(
       this.#survey.exclude(id, stopped).then(() => {
         this.#evictingSinceMs.delete(runner);
-        this.#measured.wasBelowLimit = false;
+        this.#measured.available = Infinity;
       }),
     );
   }
@@ -175,7 +174,7 @@ export class DiskRelief {
     this.#releaseAtMs = this.#nowMs + RELEASE_INTERVAL_MS;
     await this.#reserve.releasePart(unit);
     // The next measurement shows who takes it.
-    this.#measured.wasBelowLimit = false;
+    this.#measured.available = Infinity;
     const left = amountText(this.#reserved, unit);
     this.#options.logger.error("the disk is full: the agent uses its reserve. Free some space", { directory, left });
   }

@@ -52,6 +52,28 @@ export interface Eviction {
 }
 
 /**
+ * The allocation to stop now. `isFreeing` says that space is being freed, which may be enough for an excess.
+ *
+ * A sample is always older than `available`, and another program can have taken the space in between. So the free space
+ * that the allocation's own sample saw must justify the stop too. If it does not, its next sample decides.
+ */
+export function chooseEviction(
+  usages: readonly AllocationUsage[],
+  available: number,
+  limits: DiskLimits,
+  isFreeing: boolean,
+): Eviction | undefined {
+  const chooseAt = (free: number): Eviction | undefined => {
+    if (free >= limits.minFree) return undefined;
+    return (isFreeing ? undefined : largestExcess(usages, free, limits)) ?? fastestGrowth(usages, free, limits);
+  };
+  const eviction = chooseAt(available);
+  if (!eviction) return undefined;
+  const confirmed = chooseAt(Math.max(available, eviction.usage.latest.available));
+  return confirmed?.usage === eviction.usage ? eviction : undefined;
+}
+
+/**
  * Of the allocations that have filled the disk, the one that most exceeds its ephemeral disk, provided that the disk
  * would have room if none of them did. Size alone is no reason: stopping an allocation deletes its files, and does not
  * keep another program from taking that space too.

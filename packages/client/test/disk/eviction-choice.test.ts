@@ -1,7 +1,7 @@
 import { describe, expect, test } from "@jest/globals";
 
 import { diskLimits, MIB, reservedDiskMB } from "../../src/config/disk-limits.js";
-import { type AllocationUsage, fastestGrowth, largestExcess } from "../../src/disk/eviction-choice.js";
+import { type AllocationUsage, chooseEviction, fastestGrowth, largestExcess } from "../../src/disk/eviction-choice.js";
 
 /** In MB: a disk of 20,000. */
 const LIMITS = { minFree: 1000, recovered: 1250, critical: 32 };
@@ -128,6 +128,27 @@ describe("by growth", () => {
 
   test("does not blame the first small write to a disk that was full already", () => {
     expect(fastestGrowth(usages({ database: { kept: [15_000, 15_001] } }, 1), 0, LIMITS)).toBeUndefined();
+  });
+});
+
+describe("when the free space has fallen since the last sample", () => {
+  test.each<[string, Change, number, number, string | undefined]>([
+    ["spares a service that wrote while the disk had room", { ephemeral: [300, 900] }, 1000, 5000, undefined],
+    ["spares a database that grows slowly", { kept: [15_000, 15_600] }, HOUR_MS, 500, undefined],
+    ["stops a fast writer on a nearly full disk", { kept: [0, 600] }, 1000, 500, "a"],
+    ["stops a slow writer that had used up the space", { kept: [0, 600] }, HOUR_MS, 30, "a"],
+    ["stops one whose excess had caused the shortage", { ephemeral: [300, 1800] }, HOUR_MS, 900, "a"],
+  ])("%s", (_, change, elapsedMs, seen, expected) => {
+    const [from, to] = change.ephemeral ?? change.kept ?? [0, 0];
+    const [usage] = usages({ a: change }, to - from, elapsedMs);
+    const sampled = { ...usage, latest: { ...usage.latest, available: seen } };
+    expect(chooseEviction([sampled], 0, LIMITS, false)?.usage.id).toBe(expected);
+  });
+
+  test("does not stop a database instead of a writer on its volume whose sample is older", () => {
+    const [database, writer] = usages({ database: { kept: [0, 200], written: 900 }, writer: { kept: [0, 200] } }, 200);
+    const earlier = { ...writer, latest: { ...writer.latest, available: 1001 } };
+    expect(chooseEviction([database, earlier], 0, LIMITS, false)).toBeUndefined();
   });
 });
 
