@@ -25,6 +25,7 @@ export {
   type Risk,
   RISKS,
   type Step,
+  type TriedPassword,
   type Wanted,
 } from "./release/model.js";
 export { nextStep, rehearse, unreleasedAfter } from "./release/next-step.js";
@@ -40,6 +41,8 @@ export {
 export { foreignJobReason, isReleasedJob } from "./release/refusals.js";
 export { releaseOf, releasesOf, rollbackTargetOf, unreleasedSchedules } from "./release/releases.js";
 export { oldValueRisks, tasksToCompare } from "./release/old-values.js";
+export { versionBeforePasswords } from "./release/password-release.js";
+export { type Login, loginsOf } from "./release/passwords.js";
 export { planRollback, type RollbackPlan } from "./release/rollback.js";
 export { selectedServices, selectServices } from "./release/selection.js";
 export { isRemoved } from "./release/situation.js";
@@ -59,4 +62,4 @@ export {
   translateProject,
   type Translation,
 } from "./translation/translate.js";
-export type { Variable } from "./translation/values.js";
+export { type Variable, variablePathsOf } from "./translation/values.js";

@@ -107,6 +107,21 @@ describe("a Compose project on a simulated cluster", () => {
     expect(outcomes[1].serving).toEqual(["db:1", "web:2", "worker:1"]);
   });
 
+  test.each([
+    ["application", "migrate", undefined],
+    ["application", "worker", undefined],
+    ["application", "worker", "detached"],
+    ["application", "web", "killed"],
+    ["application", "web", "killed and repeated"],
+    ["renamed worker", "worker", undefined],
+  ] as const)("keeps a new password in the release of: %s, if %s crashes: %s", async (change, role, kind) => {
+    const interruption = kind && { kind, registration: 1 };
+    const release = { change, failure: crash(role), changesPassword: true, hasSchedule: true, interruption };
+    const { outcomes, story } = await runReleases([{ ...FIRST, hasSchedule: true }, release]);
+    expect(outcomes[1].serving).toEqual(["db:1", "web:1", "worker:1"]);
+    expect(story).not.toContain("no longer works");
+  });
+
   test.each(["election", "lost response"] as const)("migrates once, and succeeds, after: %s", async (kind) => {
     const interruption = { kind, registration: 1 };
     const { outcomes, story } = await runReleases([FIRST, { change: "application", interruption }]);

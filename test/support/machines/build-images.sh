@@ -65,6 +65,14 @@ END
   chmod +x "$root/bin/entrypoint"
 }
 
+add_mariadb() {
+  add_program /usr/sbin/mariadbd
+  add_program mariadb
+  mkdir -p "$root/var/lib/mysql" "$root/run/mysqld"
+  mariadb-install-db --no-defaults --user=root --datadir="$root/empty" --skip-test-db --skip-name-resolve \
+    --innodb-log-file-size=8M --innodb-use-native-aio=0 >/dev/null
+}
+
 # .ci/install has unpacked these packages.
 brokers=/var/cache/steppe-tests/brokers
 
@@ -94,6 +102,7 @@ for name; do
   begin "$name"
   case $name in
   postgres) add_postgres ;;
+  mariadb) add_mariadb ;;
   redis) add_redis ;;
   rabbitmq) add_rabbitmq ;;
   pebble)

@@ -70,7 +70,9 @@ function isInherited(main: ObservedJob, { version, group }: Entry): boolean {
 /** The newest version of the group that has worked. With `isGivenUp`, `newest` itself does not count. */
 export function lastWorking(main: ObservedJob, newest: Job, group: TaskGroup, isGivenUp: boolean): Entry | undefined {
   const lineage = lineageOf(main, newest, group);
-  const worked = (entry: Entry): boolean => hasEntryPassed(main, entry) || isInherited(main, entry);
+  // Before a release of a password there is no version that could still work.
+  const worked = (entry: Entry): boolean =>
+    entry.version.ComposeRelease?.IsPasswordChange === true || hasEntryPassed(main, entry) || isInherited(main, entry);
   if (isGivenUp && isSameGroup(group, lineage[1]?.group) && lineage[0] && worked(lineage[0])) return lineage[0];
   return lineage.slice(isGivenUp ? 1 : 0).find(worked);
 }

@@ -12,6 +12,7 @@ export const RISKS = [
   "shared-domain",
   "unused-volume",
   "lost-writes",
+  "new-password",
 ] as const;
 export type Risk = (typeof RISKS)[number];
 
@@ -64,6 +65,19 @@ export interface ObservedJob {
   readonly evaluations: readonly Evaluation[];
 }
 
+/** A setting of a database's task, such as POSTGRES_PASSWORD, that differs between two versions. */
+export interface PasswordChange {
+  readonly group: string;
+  readonly task: string;
+  readonly setting: string;
+  readonly before: string;
+  readonly after: string;
+}
+
+export interface TriedPassword extends PasswordChange {
+  readonly accepted: "old" | "new" | "both" | "unknown";
+}
+
 export interface Observed {
   /** On a monotonic clock. */
   readonly nowMs: number;
@@ -77,8 +91,10 @@ export interface Observed {
   }[];
   /** By a database's external volume or path of the node: the IDs of the jobs that use it. */
   readonly dataUsers?: ReadonlyMap<string, readonly string[]>;
-  /** The variables of the services with storage, in the main job's current version. */
+  /** The variables of the services with storage. If a database's password changes, those of all running jobs. */
   readonly values?: readonly Variable[];
+  /** What the databases said to the file's new passwords, before the run's first step. */
+  readonly passwords?: readonly TriedPassword[];
   /** Empty for a token that may not read nodes. */
   readonly nodes: readonly { readonly ID: string; readonly Name: string }[];
   /** The jobs whose IDs could be those of the project. */
@@ -164,6 +180,8 @@ export interface StageMemory {
   released?: string[];
   /** See `ComposeRelease.DownBefore`. */
   downBefore?: string[];
+  /** The stage releases a password. A service that does not work with it alone may work with the rest of the file. */
+  goesOnAfterFault?: boolean;
   /** Older servers have ignored the request to revert the followed version. */
   needsCommand?: boolean;
   hasKeptRecord?: boolean;

@@ -5,13 +5,14 @@ import { canonicalizeJob, decodeJob } from "@steppe/structs";
 
 import type { Decision, DryRun, JobToRegister, Memory, Note, Observed, Response, Step, Wanted } from "./model.js";
 import { awaitEarlierRuns, runOnce } from "./one-shots.js";
+import { givePasswords, warnOfPasswords } from "./password-release.js";
 import { announceRemovals, checkFile, checkJobs, checkWithServers, removedJobs } from "./refusals.js";
 import { registerSchedule } from "./schedules.js";
 import { withOtherServices } from "./selection.js";
 import { Situation, type Stage } from "./situation.js";
 import { prepareStorage } from "./storage.js";
 import { unreleasedLine } from "./unreleased.js";
-import { handOverDomains, releaseAll, releaseNeeds, shareVolumes } from "./versions.js";
+import { handOverDomains, releaseAll, releaseNeeds, releasePasswords, shareVolumes } from "./versions.js";
 
 const purgeRemovedJobs: Stage = (situation) => {
   const { nearJobs } = situation.observed;
@@ -29,13 +30,14 @@ const purgeRemovedJobs: Stage = (situation) => {
 function stagesOf({ translation: { main, oneShots, schedules }, options }: Wanted): Stage[] {
   const first =
     options.rollbackTo === undefined
-      ? [checkFile, checkWithServers, announceRemovals, prepareStorage]
+      ? [checkFile, checkWithServers, announceRemovals, warnOfPasswords, prepareStorage]
       : [checkJobs, checkWithServers];
   const earlier = oneShots.filter(({ isBeforeRelease }) => isBeforeRelease);
   const later = oneShots.filter(({ isBeforeRelease }) => !isBeforeRelease);
   return [
     ...first,
     awaitEarlierRuns,
+    ...(main && options.rollbackTo === undefined ? [releasePasswords, ...schedules.map(givePasswords)] : []),
     ...(main ? [shareVolumes] : []),
     ...earlier.flatMap((oneShot) => [releaseNeeds(oneShot), runOnce(oneShot, true)]),
     handOverDomains,

@@ -17,6 +17,7 @@ import { faultsOf } from "./databases.js";
 import { groupsOf, imagesOf, isSameGroup, named, namesOf, nodeOf, repositoryOf, volumesOf } from "./groups.js";
 import type { Observed, Risk, Step } from "./model.js";
 import { ONE_OFF_META } from "./one-off.js";
+import { rejectedPassword } from "./password-release.js";
 import { removedStorage } from "./removed-storage.js";
 import type { Situation, Stage } from "./situation.js";
 import { registeredPlaces, registeredServer } from "./storage-places.js";
@@ -54,6 +55,7 @@ const RULES: Readonly<Record<Exclude<Risk, "shared-domain">, (situation: Situati
   "unused-volume": unusedVolume,
   "shared-data": sharedData,
   "public-port": publicPort,
+  "new-password": rejectedPassword,
   "lost-writes": (situation) =>
     lostWrites(situation) ?? unkeptVolume(situation) ?? unmountedDatabase(situation) ?? replacedDatabase(situation),
 };

@@ -28,6 +28,7 @@ export interface Revert {
 /** What takes the place of a failed version. Undefined if that stays. */
 export function revertOf(watch: Watch, failed: Job): Revert | undefined {
   const { main, release } = watch;
+  if (failed.ComposeRelease?.IsPasswordChange) return undefined;
   const groups = revertedGroups(watch, failed);
   const unfinished = namesOf(failed.TaskGroups).filter((name) => !hasPassed(main, failed, name));
   const asksForPause = unfinished.length > 0 && unfinished.every((name) => release.PauseOnFailure?.includes(name));

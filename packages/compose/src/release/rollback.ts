@@ -231,7 +231,10 @@ function schedulesOf(
 }
 
 /** The variables stay for as long as a kept version names them. */
-const projectJob = ({ ID, Name, Namespace, Type, Meta, Periodic, Stop }: Job, TaskGroups: TaskGroup[]): ProjectJob => ({
+export const projectJob = (
+  { ID, Name, Namespace, Type, Meta, Periodic, Stop }: Job,
+  TaskGroups: TaskGroup[],
+): ProjectJob => ({
   job: { ID, Name, Namespace, Type, Meta: { ...Meta }, Periodic, Stop, TaskGroups },
   variables: [],
 });

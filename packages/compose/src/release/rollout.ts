@@ -350,7 +350,7 @@ class Rollout {
     const { TaskGroup: name } = allocation;
     watch.say("heading", `${name} ${text}`);
     if (!stopOf(allocation) && !waitsForEngine(allocation)) watch.show("output", allocation);
-    if (this.isRevertedFor(name)) return this.#fail(1, `${name} ${text}`);
+    if (watch.own.goesOnAfterFault || this.isRevertedFor(name)) return this.#fail(1, `${name} ${text}`);
     if (waitsForEngine(allocation)) return watch.end(1, `Job "${version.ID}" waits for the container engine`);
     const state = stopOf(allocation) ? "has failed" : "keeps trying";
     const hasEarlier = version.Stable && !stopOf(allocation) && this.#hasWorkedBefore(name);

@@ -23,6 +23,7 @@ import {
 import { isSafeReturn, runningGroups } from "./history.js";
 import type { JobToRegister, Step } from "./model.js";
 import { lastRunOf } from "./one-shots.js";
+import { type PasswordRelease, passwordReleaseOf } from "./password-release.js";
 import { removedJobs } from "./refusals.js";
 import { releaseOf } from "./releases.js";
 import { isStorageRemoved, removedStorageText } from "./removed-storage.js";
@@ -37,7 +38,20 @@ interface Goal {
   readonly released: readonly TaskGroup[];
   /** Why the version comes before the last. */
   readonly reason?: string;
+  readonly passwords?: PasswordRelease | undefined;
 }
+
+export const releasePasswords: Stage = (situation) =>
+  reach(situation, () => {
+    const { own } = situation;
+    own.goesOnAfterFault = true;
+    const passwords = own.followed === undefined ? passwordReleaseOf(situation) : undefined;
+    return {
+      released: passwords?.released ?? [],
+      reason: "A database has a new password, so the services get it first, with no other change",
+      passwords,
+    };
+  });
 
 export const shareVolumes: Stage = (situation) =>
   reach(situation, () => ({
@@ -95,6 +109,11 @@ function reach(situation: Situation, goalOf: () => Goal): Step | undefined {
   }
   const verdict = own.failure ? "failed" : judgeVersion(situation, version);
   if (verdict === "changed") return changedByOthers(situation);
+  if (own.goesOnAfterFault && (verdict === "waitsForNode" || verdict === "failed"))
+    return void situation.say(
+      "warning",
+      "not all services work with the new password alone. The rest of the file follows",
+    );
   if (verdict === "waitsForNode") return waitsForNode(situation);
   if (verdict === "failed")
     return followRevert(situation, version, (groups) => registration(situation, groups, "Return to what ran"));
@@ -172,7 +191,7 @@ function takeRegistration(situation: Situation): Step | undefined {
 const needsNewVersion = ({ main, running }: Situation): boolean =>
   running !== undefined && (deploymentOf(main, running)?.Status === "failed" || hasStoppedDatabase(main, running));
 
-function begin(situation: Situation, { released, reason }: Goal): Step | undefined {
+function begin(situation: Situation, { released, reason, passwords }: Goal): Step | undefined {
   const { own, main, running } = situation;
   own.released = namesOf(released);
   const hasFailed = needsNewVersion(situation);
@@ -182,7 +201,7 @@ function begin(situation: Situation, { released, reason }: Goal): Step | undefin
     return { kind: "wait" };
   }
   const held = reason === undefined ? [] : runningGroups(situation);
-  const groups = combine(released, held, namesOf(situation.groups), excludes);
+  const groups = passwords?.groups ?? combine(released, held, namesOf(situation.groups), excludes);
   const question = findPortConflicts(situation, groups);
   if (question) return question;
   if (reason) situation.say("heading", reason);
@@ -192,12 +211,15 @@ function begin(situation: Situation, { released, reason }: Goal): Step | undefin
   );
   const isUnchanged = running && !hasFailed && areSameGroups(groups, running.TaskGroups);
   const IsPartial = !areSameGroups(groups, situation.groups);
-  const release = { ...situation.release, ...(IsPartial && { IsPartial }) };
+  const release = passwords
+    ? { ...situation.release, Leaving: [], Schedules: passwords.schedules, IsPasswordChange: true }
+    : { ...situation.release, ...(IsPartial && { IsPartial }) };
   // A change of a schedule alone is a release too, or a rollback would pass over it.
   const isSame = isUnchanged && deepEqual(releaseOf(main.versions, running)?.Schedules ?? {}, release.Schedules ?? {});
   const revert = isSame ? keptRevert(situation, running) : { release };
   const adapted = groups.map((group) => withCanaries(situation, group));
-  return register(situation, registration(situation, adapted, reason ?? "Release the services", revert));
+  const step = registration(situation, adapted, reason ?? "Release the services", revert);
+  return register(situation, { ...step, variables: [...step.variables, ...(passwords?.variables ?? [])] });
 }
 
 /** How the servers revert a version. Only 0.2.0 has asked them to revert the whole job, with `auto_revert`. */

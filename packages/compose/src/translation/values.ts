@@ -20,6 +20,7 @@ const VARIABLE_BYTES_MAX = 64 * 1024;
 /** A piece fits into a variable, at four bytes for each character. It never ends within a surrogate pair. */
 const PIECE = /[^]{1,15000}/gu;
 const ITEM_CHARACTERS_MAX = 200;
+const HASH_CHARACTERS = 16;
 
 /** Words that mark a key, a flag or a command line as one that may hold a password. */
 const CREDENTIAL = /pass|pwd|secret|token|key|auth|credential|:\/\/[^\s/]*:[^\s/]*@/i;
@@ -66,13 +67,8 @@ export class Values {
 
   /** Call this and `secretBlocks` when all texts have been stored. */
   variables(): Variable[] {
-    return this.#variables.map(({ items }) => {
-      const hash = createHmac("sha256", this.key)
-        .update(JSON.stringify([...items].sort()))
-        .digest("hex");
-      const path = `${jobValuesPrefix(this.jobID)}${safeName(this.owner, 24)}-${hash.slice(0, 16)}`;
-      return { path, items: Object.fromEntries(items) };
-    });
+    const prefix = `${jobValuesPrefix(this.jobID)}${safeName(this.owner, 24)}-`;
+    return this.#variables.map(({ items }) => variableOf(prefix, Object.fromEntries(items), this.key));
   }
 
   secretBlocks(): NonNullable<TaskInput["Secrets"]> {
@@ -90,6 +86,25 @@ export class Values {
     return name;
   }
 }
+
+function variableOf(prefix: string, items: Variable["items"], key: string): Variable {
+  const hash = createHmac("sha256", key)
+    .update(JSON.stringify(Object.entries(items).sort()))
+    .digest("hex");
+  return { path: prefix + hash.slice(0, HASH_CHARACTERS), items };
+}
+
+/** The variable that its task would have with other texts in these items. Undefined if they do not fit. */
+export function withItems(variable: Variable, replaced: Variable["items"], key: string): Variable | undefined {
+  const items = { ...variable.items, ...replaced };
+  const fits = Buffer.byteLength(Object.entries(items).flat().join("")) <= VARIABLE_BYTES_MAX;
+  return fits ? variableOf(variable.path.slice(0, -HASH_CHARACTERS), items, key) : undefined;
+}
+
+/** The variables that a task, or any other part of a job, reads. */
+export const variablePathsOf = (part: unknown): string[] => [
+  ...new Set(JSON.stringify(part).match(/nomad\/jobs\/[\w-]+\/~values\/[\w-]+/g)),
+];
 
 const blockName = (first: string, index: number): string => (index === 0 ? first : `${first}${index + 1}`);
 

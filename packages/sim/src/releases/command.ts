@@ -1,9 +1,10 @@
 // `steppe compose up` and `rollback`: the real decisions, with requests on the simulated network. It takes no lock,
-// because no two runs overlap, and it stores no variables, which simulated tasks do not read.
+// because no two runs overlap, and it keeps the variables to itself, because simulated tasks do not read them.
 import {
   type Decision,
   type DryRun,
   isReleasedJob,
+  loginsOf,
   nextStep,
   NO_NODE,
   type Observed,
@@ -12,6 +13,8 @@ import {
   type ProjectState,
   type Response,
   type Step,
+  type TriedPassword,
+  type Variable,
   type Wanted,
 } from "@steppe/compose";
 import { errorMessage } from "@steppe/shared";
@@ -33,6 +36,10 @@ export class Killed extends Error {}
 export class ReleaseCommand {
   /** Stands for the project's variable. */
   #state: ProjectState = {};
+  /** By path. */
+  readonly variables = new Map<string, Variable>();
+  /** What the database accepts. */
+  password: string | undefined;
 
   constructor(
     private readonly site: Site,
@@ -48,6 +55,7 @@ export class ReleaseCommand {
     const { site } = this;
     let [last, response]: [Decision | undefined, Response] = [undefined, {}];
     let wanted: Wanted | undefined;
+    let passwords: TriedPassword[] | undefined;
     for (let answeredMs = site.world.nowMs; ;) {
       try {
         const volumes = await site.request<Volume[]>("GET", "/v1/volumes?type=host");
@@ -55,7 +63,8 @@ export class ReleaseCommand {
         if ("services" in goal) wanted ??= { ...this.#wanted(goal, volumes), options: { detaches } };
         else wanted ??= this.#rollback(goal.rollbackTo, observed);
         if (!wanted) return "refused";
-        last = nextStep(wanted, observed, last?.memory, response);
+        passwords ??= this.#tryPasswords(wanted, observed);
+        last = nextStep(wanted, { ...observed, passwords }, last?.memory, response);
         response = {};
         const { step, notes } = last;
         for (const note of notes) if (note.kind === "heading") site.story.tell(`  ==> ${note.text}`);
@@ -75,6 +84,15 @@ export class ReleaseCommand {
         await site.sleep(POLL_MS);
       }
     }
+  }
+
+  #tryPasswords({ translation }: Wanted, { jobs, values = [] }: Observed): TriedPassword[] {
+    const main = jobs.get(PROJECT);
+    const isUp = (id: string): boolean => this.site.processes.some(({ allocationId }) => allocationId === id);
+    return (main ? loginsOf(translation, main, values) : []).map((login) => ({
+      ...login,
+      accepted: isUp(login.allocationID) && login.after === this.password ? "new" : "unknown",
+    }));
   }
 
   #rollback(version: number | undefined, observed: Observed): Wanted | undefined {
@@ -104,7 +122,15 @@ export class ReleaseCommand {
       });
     }
     const nodes = site.nodes.machines.map(({ name, settings }) => ({ ID: settings.id, Name: name }));
-    return { nowMs: site.world.nowMs, state: this.#state, volumes, nodes, nearJobs, jobs };
+    return {
+      nowMs: site.world.nowMs,
+      state: this.#state,
+      volumes,
+      values: [...this.variables.values()],
+      nodes,
+      nearJobs,
+      jobs,
+    };
   }
 
   async #take(step: Exclude<Step, { kind: "refuse" | "end" }>): Promise<Response> {
@@ -113,6 +139,7 @@ export class ReleaseCommand {
       case "dryRun":
         return { dryRun: await site.request<DryRun>("PUT", `/v1/job/${step.job.ID}/plan`, { Job: step.job }) };
       case "register": {
+        for (const variable of step.variables) this.variables.set(variable.path, variable);
         const body = { Job: step.job, EnforceIndex: true, JobModifyIndex: step.index };
         const { JobModifyIndex } = await site.request<Job>("PUT", "/v1/jobs", body);
         return { registeredIndex: JobModifyIndex };

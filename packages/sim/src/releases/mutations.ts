@@ -55,6 +55,12 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     after: "",
   },
   {
+    name: "a revert gives the services a password that the database has dropped",
+    file: `${RELEASE}/next-step.ts`,
+    before: "[releasePasswords, ...schedules.map(givePasswords)]",
+    after: "[]",
+  },
+  {
     name: "a rollback succeeds without a schedule that it cannot restore",
     file: `${RELEASE}/rollback.ts`,
     before: "risks.length + obstacles.length > 0",

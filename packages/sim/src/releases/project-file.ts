@@ -26,6 +26,8 @@ export interface ProjectFile {
   readonly services: readonly Service[];
   /** The image's tag of the service `report`, which has `x-schedule`. */
   readonly schedule?: number | undefined;
+  /** The password of the first database, which all other services get in a URL. */
+  readonly password?: string | undefined;
   /** Whether the command gets a `-node` that has an older copy of the volumes. */
   readonly hasOldNode?: boolean;
 }
@@ -125,12 +127,23 @@ function composeService({ role, version, setting, volume, hasDomain, bug }: Serv
  * The real translation, with tasks that simulated nodes can run. The servers wait `pullSeconds` for an image, in place
  * of five minutes.
  */
-export function translateFile({ services, schedule }: ProjectFile, target: Target, pullSeconds: number): Translation {
+export function translateFile(file: ProjectFile, target: Target, pullSeconds: number): Translation {
+  const { services, schedule, password } = file;
+  const environmentOf = ({ role, volume }: Pick<Service, "role" | "volume">): object | undefined => {
+    if (password === undefined || (role === "db" && volume !== "data")) return undefined;
+    return { environment: role === "db" ? { POSTGRES_PASSWORD: password } : { DATABASE_URL: `//app:${password}@db` } };
+  };
+  const serviceOf = (each: Service): object => ({ ...composeService(each, services), ...environmentOf(each) });
   // Only a forced launch runs it.
-  const report = schedule && { image: `app:${schedule}`, mem_limit: "64m", "x-schedule": "0 0 29 2 *" };
+  const report = schedule && {
+    image: `app:${schedule}`,
+    mem_limit: "64m",
+    "x-schedule": "0 0 29 2 *",
+    ...environmentOf({ role: "migrate" }),
+  };
   const content = JSON.stringify({
     name: PROJECT,
-    services: { ...Object.fromEntries(services.map((each) => [each.name, composeService(each, services)])), report },
+    services: { ...Object.fromEntries(services.map((each) => [each.name, serviceOf(each)])), report },
     volumes: Object.fromEntries(services.flatMap(({ volume }) => (volume ? [[volume, {}]] : []))),
   });
   const loaded = loadProject({ content, file: "compose.yaml", directory: "/", environment: {} });
@@ -166,5 +179,8 @@ function simulate(group: ProjectJob["job"]["TaskGroups"][number], service: Servi
     task.Driver = "raw_exec";
     task.Config = { command: "application", image: task.Config?.["image"], labels: task.Config?.["labels"] };
     task.Env = { ROLE: role, RELEASE: String(version), SETTING: String(setting), VOLUME: volume, BUG, ...times };
+    // Simulated tasks read no variables, so the promises look the values up by this path.
+    if (task.Secrets?.[0]?.Path) task.Env["VALUES"] = task.Secrets[0].Path;
+    delete task.Secrets;
   }
 }

@@ -22,8 +22,8 @@ export class ReleasePromises {
   /** Set while the loss of a machine may have taken the domain's copies. */
   isMachineAway = false;
   isRollingBack = false;
-  /** The version of the schedule's last launch. */
-  #launched: number | undefined;
+  /** The schedule's last launch. */
+  launch: Application | undefined;
   /** The versions of the web service whose new copies fail their checks. */
   readonly #brokenWeb = new Set<string | undefined>();
 
@@ -49,7 +49,7 @@ export class ReleasePromises {
     if (bug === "no-image") throw Object.assign(new Error("Failed to pull"), { recoverable: true });
     story.tell(`    ${group} starts on ${nodeName} (version ${release}${bug && `, ${bug}`})`);
     if (env["ROLE"] === "web" && this.#brokenWeb.has(release)) application.isSick = true;
-    if (group === "report") this.#launched = Number(release);
+    if (group === "report") this.launch = application;
     if (this.isRollingBack && (group === "migrate" || env["ROLE"] === "db"))
       story.broken("a rollback leaves migrations and databases alone", `${group} starts`);
     if (volume === "") return;
@@ -99,16 +99,15 @@ export class ReleasePromises {
   /** Launches the schedule, and resolves with the version that a machine has run. Undefined if there is none. */
   async launchSchedule(): Promise<number | undefined> {
     const site = this.siteOf();
+    this.launch = undefined;
     if (!site.view.get("jobs", jobKey("default", SCHEDULE))) return undefined;
-    this.#launched = undefined;
-    const hasRun = (): boolean =>
-      this.#launched !== undefined && site.processes.every(({ group }) => group !== "report");
+    const hasRun = (): boolean => this.launch !== undefined && site.processes.every(({ group }) => group !== "report");
     // A request fails while its server is down.
     for (let attempt = 0; attempt < 10 && !hasRun(); attempt++) {
       await site.request("PUT", `/v1/job/${SCHEDULE}/periodic/force`).catch(() => undefined);
       await site.until(hasRun, 10_000);
     }
-    return this.#launched ?? NaN;
+    return Number((this.launch as Application | undefined)?.env["RELEASE"]);
   }
 
   get isDomainServed(): boolean {

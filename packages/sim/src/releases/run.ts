@@ -4,10 +4,12 @@ import { jobKey } from "@steppe/state";
 import { type Deployment, deploymentActive } from "@steppe/structs";
 
 import { SimulatedProcess } from "../process.js";
+import type { Application } from "../product/nodes/application.js";
 import { Violation } from "../violation.js";
 import { World } from "../world.js";
 import { type Interference, Killed, ReleaseCommand } from "./command.js";
 import {
+  type ChangeName,
   CHANGES,
   FIRST_FILE,
   PROJECT,
@@ -97,6 +99,7 @@ class Team {
     const hasElection = script.releases.some(({ interruption }) => interruption?.kind.endsWith("election"));
     this.site = new Site(world, hasElection ? 3 : 1, this.#promises);
     this.#command = new ReleaseCommand(this.site, script.pullSeconds);
+    if (script.releases.some(({ changesPassword }) => changesPassword)) this.#command.password = "first";
   }
 
   async play(): Promise<void> {
@@ -117,18 +120,22 @@ class Team {
   }
 
   async #release(
-    { change, failure, interruption, hasSchedule, rollback, breaksWeb }: ScriptedRelease,
+    { change, failure, interruption, hasSchedule, rollback, breaksWeb, changesPassword }: ScriptedRelease,
     number: number,
   ): Promise<void> {
     const { site } = this;
     const promises = this.#promises;
+    const isRefused = REFUSED_CHANGES.includes(change);
+    // Otherwise a service that stays down can keep the others' new copies from their promotion.
+    const wasSound = changesPassword === true && promises.differences().length === 0;
+    const hasNewPassword = changesPassword === true && !isRefused && this.#changePassword(change, interruption, number);
     const changed: ProjectFile = {
       ...CHANGES[change](this.#file, number),
+      password: this.#command.password,
       schedule: hasSchedule ? number + 1 : undefined,
     };
     const file = failure ? withBug(changed, failure.role, failure.bug) : changed;
     const broken = file.services.find(({ bug }) => bug);
-    const isRefused = REFUSED_CHANGES.includes(change);
     if (file.hasOldNode && !(await this.#copyVolumes())) return;
     // A volume can be created only on a node that is up.
     const volumesOf = ({ services }: ProjectFile): number => new Set(services.map(({ volume }) => volume)).size;
@@ -153,6 +160,7 @@ class Team {
     site.story.tell(`  the command ends: ${end}`);
     if (losesNode) await this.#awaitServers().then(() => this.#setStorageNode("up"));
     if (end !== "refused" || !isRefused) await this.#judge(end, file, { before, losesNode });
+    if (hasNewPassword && wasSound) await this.#requirePassword();
     const serving = site.processes.filter((each) => each.isServing && !each.env["BUG"]);
     this.outcomes.push({
       end,
@@ -164,10 +172,41 @@ class Team {
         ? [this.#schedule, file.schedule]
         : [end === 0 || (end === "detached" && !broken) ? file.schedule : this.#schedule],
     );
+    if (hasNewPassword && end !== "killed" && hasSchedule) this.#requirePasswordOf(promises.launch);
     if (end !== 0 || broken || losesNode || isRefused) return;
     const target = this.#proven;
     this.#proven = { file, version: this.#version, number };
     if (rollback && target) await this.#rollBack(target, this.#proven, rollback);
+  }
+
+  /** The team needs a database that runs for this. The manual promises nothing for one that the file renames. */
+  #changePassword(change: ChangeName, interruption: ScriptedRelease["interruption"], number: number): boolean {
+    const database = this.#file.services.find(({ volume }) => volume === "data")?.name;
+    const isUp = this.site.processes.some(({ group, isServing }) => group === database && isServing);
+    if (!isUp || change === "renamed database" || interruption?.kind === "node down") return false;
+    this.site.story.tell("$ compose exec, which gives the database a new password");
+    this.#command.password = `password-${number}`;
+    // A rollback to a release with the old one is refused.
+    this.#proven = undefined;
+    return true;
+  }
+
+  async #requirePassword(): Promise<void> {
+    const { site } = this;
+    const lacking = (): Application | undefined =>
+      site.processes.find((each) => !each.env["BUG"] && each.jobID === PROJECT && !this.#hasPassword(each));
+    if (!(await site.until(() => !lacking(), SETTLE_MS))) this.#requirePasswordOf(lacking());
+  }
+
+  #requirePasswordOf(application: Application | undefined): void {
+    if (application && !this.#hasPassword(application))
+      this.site.story.broken("what runs has the database's password", `${application.group} has an earlier one`);
+  }
+
+  #hasPassword({ env }: Application): boolean {
+    const { variables, password = "" } = this.#command;
+    const variable = variables.get(env["VALUES"] ?? "");
+    return variable === undefined || JSON.stringify(variable.items).includes(password);
   }
 
   get #version(): number {

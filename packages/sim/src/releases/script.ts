@@ -27,6 +27,8 @@ export interface ScriptedRelease {
    * or only in copies that start from then on. The change has to bring a new image.
    */
   readonly breaksWeb?: "at once" | "at its next start" | undefined;
+  /** The team has given the database a new password, and the file has it. Copies that run keep their connections. */
+  readonly changesPassword?: boolean;
   /** The file has a schedule, whose image is new in each release. */
   readonly hasSchedule?: boolean;
   /** If the release succeeds, the team returns to the last one that had succeeded before. */
@@ -46,6 +48,7 @@ export function releaseScriptOf(seed: number): ReleaseScript {
   // A stream of its own, so that a seed keeps its changes and failures.
   const daily = new World(seed).randomFor("rollbacks");
   const hasSchedules = chance(daily, 0.5);
+  const passwords = new World(seed).randomFor("passwords");
   const draw = (number: number): ScriptedRelease => {
     const change = number === 0 ? undefined : pick(random, Object.keys(CHANGES) as ChangeName[]);
     const failure = { role: oneOf(random, ...ROLES), bug: oneOf(random, "crash", ...BUGS) };
@@ -56,6 +59,7 @@ export function releaseScriptOf(seed: number): ReleaseScript {
       change: change ?? "nothing",
       failure: chance(random, number === 0 ? 0.4 : 0.7) ? failure : undefined,
       interruption: chance(random, 0.5) ? interruption : undefined,
+      changesPassword: number > 0 && chance(passwords, 0.25),
       hasSchedule: hasSchedules && chance(daily, 0.7),
       rollback: chance(daily, 0.8) ? rollback : undefined,
     };

@@ -302,6 +302,7 @@ export const JOB_FIELD_RULES: FieldRules<Job> = {
     "PauseOnFailure",
     "RollBackOnFailure",
     "IsPartial",
+    "IsPasswordChange",
     "Schedules",
     "IsRollback",
     "RollbackTo",

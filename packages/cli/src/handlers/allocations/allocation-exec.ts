@@ -5,7 +5,7 @@ import type { IncomingMessage } from "node:http";
 import type { WebSocket as Socket } from "ws";
 
 import { outlastClosedOutput } from "../../closed-output.js";
-import { readBody } from "../../connection.js";
+import { type Connection, readBody } from "../../connection.js";
 import { errors, unreachable } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
 import { targetJob } from "../../objects/target.js";
@@ -63,10 +63,44 @@ export async function connectTerminal(
   if (escape !== "none" && !/^[!-~]$/.test(escape))
     throw errors.flagValue({ flag: "e", expected: "one sign, or none", value: escape });
   const filter = tty && escape !== "none" ? new EscapeFilter(escape) : undefined;
-  const { url, headers, tls } = api.socket(endpoint, { id, query: { ...query, tty } });
-  const { WebSocket } = await import("ws");
-  const socket = new WebSocket(url, { headers: { ...headers, ...moreHeaders }, ...tls, perMessageDeflate: false });
+  const socket = await openSocket(api, endpoint, { id, query: { ...query, tty } }, moreHeaders);
   return runSession(socket, { tty, interactive, filter, address: api.address });
+}
+
+async function openSocket(
+  api: Connection,
+  endpoint: "execAllocation" | "runJobAction",
+  request: ApiRequest<"execAllocation">,
+  moreHeaders: Readonly<Record<string, string>> = {},
+): Promise<Socket> {
+  const { url, headers, tls } = api.socket(endpoint, request);
+  const { WebSocket } = await import("ws");
+  return new WebSocket(url, { headers: { ...headers, ...moreHeaders }, ...tls, perMessageDeflate: false });
+}
+
+/** Runs a command with this input, and drops its output. Undefined if it is refused, or does not exit in time. */
+export async function exitCodeOf(
+  { api }: Invocation,
+  { id, query }: ApiRequest<"execAllocation">,
+  input: string,
+  timeoutMs: number,
+): Promise<number | undefined> {
+  const socket = await openSocket(api, "execAllocation", { id, query: { ...query, tty: false } });
+  const timer = systemClock.after(timeoutMs, () => socket.terminate());
+  return new Promise<number | undefined>((resolve) => {
+    socket.on("open", () => {
+      for (const stdin of [{ data: Buffer.from(input).toString("base64") }, { close: true }])
+        socket.send(JSON.stringify({ stdin }));
+    });
+    socket.on("message", (data: Buffer) => {
+      const { exited, result } = JSON.parse(data.toString()) as Frame;
+      if (exited) resolve(result?.exit_code ?? 0);
+    });
+    for (const event of ["error", "close"]) socket.on(event, () => resolve(undefined));
+  }).finally(() => {
+    timer.clear();
+    socket.terminate();
+  });
 }
 
 /** The exit code after the user has left with the escape sequence. The remote command's own is unknown. */

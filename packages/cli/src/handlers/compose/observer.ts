@@ -3,9 +3,11 @@ import type { ResponseOf } from "@steppe/api";
 import {
   jobsOf,
   type JobToRegister,
+  loginsOf,
   type Observed,
   type ObservedJob,
   type Translation,
+  type TriedPassword,
   type Variable,
 } from "@steppe/compose";
 import { systemClock } from "@steppe/shared";
@@ -15,9 +17,10 @@ import type { Invocation } from "../../invocation.js";
 import { jobsNear } from "../../objects/project-jobs.js";
 import { readDataUsers } from "./data-users.js";
 import { chooseImages } from "./images.js";
+import { tryPasswords } from "./logins.js";
 import type { Project } from "./project.js";
 import { findNode, type Node, readableNodes } from "./storage.js";
-import { readStorageValues } from "./values.js";
+import { readPasswordValues, readStorageValues } from "./values.js";
 
 export const planOf = ({ api }: Invocation, Job: JobToRegister): Promise<ResponseOf<"planJob">> =>
   api.request("planJob", { id: Job.ID, body: { Job, Diff: true } });
@@ -26,6 +29,7 @@ export class Observer {
   #jobs: Observed["jobs"] = new Map();
   #dataUsers: Observed["dataUsers"];
   #values: readonly Variable[] = [];
+  #passwords: TriedPassword[] | undefined;
 
   private constructor(
     private readonly project: Project,
@@ -52,7 +56,13 @@ export class Observer {
     const ids = jobsOf(translation).map(({ job }) => job.ID);
     const { nearJobs, jobs } = await observeJobs(invocation, name, ids, this.#jobs);
     this.#jobs = jobs;
-    this.#values = await readStorageValues(invocation, this.currentVersion(name), this.#values);
+    const current = this.currentVersion(name);
+    const stored = await readStorageValues(invocation, current, this.#values);
+    const passwords = (this.#passwords ??= await this.#tryPasswords(translation, stored));
+    this.#values =
+      passwords.some(({ accepted }) => accepted === "new") || current?.ComposeRelease?.IsPasswordChange
+        ? await readPasswordValues(invocation, translation, jobs, [...stored, ...this.#values])
+        : stored;
     const nowMs = systemClock.monotonicMs();
     return {
       nowMs,
@@ -60,10 +70,17 @@ export class Observer {
       volumes,
       dataUsers,
       values: this.#values,
+      passwords,
       nodes: this.nodes,
       nearJobs,
       jobs,
     };
+  }
+
+  async #tryPasswords(translation: Translation, stored: readonly Variable[]): Promise<TriedPassword[]> {
+    const main = this.#jobs.get(translation.name);
+    const logins = main ? loginsOf(translation, main, stored) : [];
+    return Promise.all(logins.map((login) => tryPasswords(this.project.invocation, login)));
   }
 }
 

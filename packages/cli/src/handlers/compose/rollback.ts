@@ -55,6 +55,7 @@ export async function listReleases(invocation: Invocation): Promise<number> {
     Status: version === versions[0] && schedules.length > 0 ? "unfinished" : outcome,
     IsCurrent: version === versions[0],
     IsScaling: isScaling,
+    IsPasswordChange: !isScaling && first.ComposeRelease?.IsPasswordChange === true,
     RevertOf: revertOf ?? null,
     NotReverted: notReverted,
     UnreleasedSchedules: version === versions[0] ? schedules : [],
@@ -72,6 +73,7 @@ export async function listReleases(invocation: Invocation): Promise<number> {
     const notes = [
       IsCurrent && "current",
       IsScaling && "scaling",
+      release.IsPasswordChange && "new password",
       RevertOf !== null && `revert of ${RevertOf}`,
       release.NotReverted.length > 0 && `mixed: ${release.NotReverted.join(" ")} not reverted`,
       RollbackTo !== null && `rollback to ${RollbackTo}`,

@@ -1,14 +1,19 @@
 // The variables of a project's jobs. Each is written once, and stays as long as a version of its job names it.
-import { mayRunDatabase, type ProjectJob, type Variable } from "@steppe/compose";
+import {
+  jobsOf,
+  mayRunDatabase,
+  type Observed,
+  type ProjectJob,
+  type Translation,
+  type Variable,
+  variablePathsOf,
+  versionBeforePasswords,
+} from "@steppe/compose";
 import { type Job, jobValuesPrefix, type Task, writtenPlaces } from "@steppe/structs";
 
 import type { Connection } from "../../connection.js";
 import type { Invocation } from "../../invocation.js";
 import { deleteValues } from "../../objects/project-removal.js";
-
-const pathsOf = (task: unknown): string[] => [
-  ...new Set(JSON.stringify(task).match(/nomad\/jobs\/[\w-]+\/~values\/[\w-]+/g)),
-];
 
 export async function missingValues({ api }: Invocation, { job, variables }: ProjectJob): Promise<Variable[]> {
   const stored = await api.request("listVariables", { query: { prefix: jobValuesPrefix(job.ID) } });
@@ -33,6 +38,23 @@ export async function readStorageValues(
   return job ? readValues(api, job.ID, tasks, known) : [];
 }
 
+/** The variables of all that runs, and of the databases before their new password. `known` is a cache. */
+export async function readPasswordValues(
+  invocation: Invocation,
+  translation: Translation,
+  jobs: Observed["jobs"],
+  known: readonly Variable[],
+): Promise<Variable[]> {
+  const cache = [...known, ...jobsOf(translation).flatMap(({ variables }) => variables)];
+  const earlier = versionBeforePasswords(jobs.get(translation.name)?.versions ?? []);
+  let values = await readStorageValues(invocation, earlier, cache);
+  for (const id of [translation.name, ...translation.schedules.map(({ job }) => job.ID)]) {
+    const tasks = jobs.get(id)?.versions[0]?.TaskGroups.flatMap(({ Tasks }) => Tasks) ?? [];
+    values = values.concat(await readValues(invocation.api, id, tasks, cache));
+  }
+  return values;
+}
+
 /** The variables of a job that these tasks read. */
 export async function readValues(
   api: Connection,
@@ -41,7 +63,7 @@ export async function readValues(
   known: readonly Variable[] = [],
 ): Promise<Variable[]> {
   const variables: Variable[] = [];
-  for (const path of pathsOf(tasks).filter((each) => each.startsWith(jobValuesPrefix(jobID)))) {
+  for (const path of variablePathsOf(tasks).filter((each) => each.startsWith(jobValuesPrefix(jobID)))) {
     const items = known.find((each) => each.path === path)?.items ?? (await api.find("getVariable", { path }))?.Items;
     variables.push({ path, items: items ?? {} });
   }
@@ -73,10 +95,10 @@ export async function changedValues(
   const oldTasks = current?.TaskGroups.flatMap(({ Tasks }) => Tasks) ?? [];
   for (const task of job.TaskGroups.flatMap(({ Tasks }) => Tasks ?? [])) {
     const old = oldTasks.find(({ Name }) => Name === task.Name);
-    if (old === undefined || pathsOf(old).sort().join() === pathsOf(task).sort().join()) continue;
+    if (old === undefined || variablePathsOf(old).sort().join() === variablePathsOf(task).sort().join()) continue;
     const [before, after]: [Record<string, string>, Record<string, string>] = [{}, {}];
-    for (const path of pathsOf(old)) Object.assign(before, (await api.find("getVariable", { path }))?.Items);
-    for (const { path, items } of variables) if (pathsOf(task).includes(path)) Object.assign(after, items);
+    for (const path of variablePathsOf(old)) Object.assign(before, (await api.find("getVariable", { path }))?.Items);
+    for (const { path, items } of variables) if (variablePathsOf(task).includes(path)) Object.assign(after, items);
     changes.set(
       old.Name,
       Object.keys({ ...before, ...after })

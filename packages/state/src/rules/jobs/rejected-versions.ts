@@ -54,6 +54,8 @@ export function runningSpecification(txn: Txn, current: Job): RunningSpecificati
   const submissionOf = ({ Namespace, ID, Version }: Job) =>
     txn.get("jobSubmissions", versionKey(Namespace, ID, Version));
   const unchanged = { job: current, submission: submissionOf(current) };
+  // The database no longer accepts the password of the old copies.
+  if (current.ComposeRelease?.IsPasswordChange && txn.uses("holdUnproven")) return unchanged;
   const earlier = txn.uses("keepApproved") ? versionsStillRunning(txn, current) : new Map<string, Job>();
   const newest = [...earlier.values()].sort((a, b) => a.Version - b.Version).at(-1);
   if (!newest) return unchanged;

@@ -78,6 +78,8 @@ const ComposeReleaseSchema = struct("ComposeRelease", {
   RollBackOnFailure: list(str()),
   /** The version is a step on the way, such as the database before its migration. */
   IsPartial: omit(bool()),
+  /** The version is the one before it with the password that a database now demands. It is never reverted. */
+  IsPasswordChange: omit(bool()),
   /** The revisions of the periodic jobs that belong to this version, by their IDs. */
   Schedules: omit(map(str())),
   IsRollback: omit(bool()),

@@ -1,0 +1,20 @@
+// Tries the old and the new password of a database that a file changes, with the client in the database's container.
+import type { Login, TriedPassword } from "@steppe/compose";
+
+import type { Invocation } from "../../invocation.js";
+import { exitCodeOf } from "../allocations/allocation-exec.js";
+
+const LOGIN_TIMEOUT_MS = 15_000;
+
+export async function tryPasswords(invocation: Invocation, login: Login): Promise<TriedPassword> {
+  const { allocationID: id, command, ...change } = login;
+  const request = { id, query: { task: change.task, command: JSON.stringify(command) } };
+  // The passwords go to the input, because an agent's log and the list of processes show a command.
+  const logIn = (password: string): Promise<number | undefined> =>
+    exitCodeOf(invocation, request, `${password}\n`, LOGIN_TIMEOUT_MS);
+  const withOld = await logIn(change.before);
+  const withNew = withOld === undefined ? undefined : await logIn(change.after);
+  if (withNew === undefined || (withOld !== 0 && withNew !== 0)) return { ...change, accepted: "unknown" };
+  if (withNew !== 0) return { ...change, accepted: "old" };
+  return { ...change, accepted: withOld === 0 ? "both" : "new" };
+}

@@ -1,0 +1,131 @@
+// Once a database accepts only its new password, no version with the old one can work again. So that password is a
+// release of its own, before the migrations and the file's other changes. It is never reverted, and a revert or a
+// rollback of those changes returns to it.
+import { deepEqual, deploymentActive, findGroup, type Job, type TaskGroup } from "@steppe/structs";
+
+import { digest } from "../translation/context.js";
+import { REVISION_META } from "../translation/revision.js";
+import { jobsOf, type ProjectJob } from "../translation/translate.js";
+import type { Variable } from "../translation/values.js";
+import { deploymentOf } from "./copies.js";
+import { areSameGroups, groupsOf, isSameGroup } from "./groups.js";
+import type { PasswordChange } from "./model.js";
+import { lastRunOf } from "./one-shots.js";
+import { passwordChanges, type PasswordComparison, usesPassword, withNewPasswords } from "./passwords.js";
+import { releaseOf } from "./releases.js";
+import { projectJob } from "./rollback.js";
+import type { Situation, Stage } from "./situation.js";
+
+export interface PasswordRelease {
+  /** All groups of the main job, and those of them that get the password. */
+  readonly groups: readonly TaskGroup[];
+  readonly released: readonly TaskGroup[];
+  readonly variables: readonly Variable[];
+  /** See `ComposeRelease.Schedules`. */
+  readonly schedules: Record<string, string>;
+}
+
+/** The newest version that is no release of a password. */
+export const versionBeforePasswords = (versions: readonly Job[]): Job | undefined =>
+  versions.find(({ ComposeRelease }) => !ComposeRelease?.IsPasswordChange);
+
+const valuesOf = ({ observed, wanted }: Situation): Variable[] => [
+  ...(observed.values ?? []),
+  ...jobsOf(wanted.translation).flatMap(({ variables }) => variables),
+];
+
+/** Without changes if neither this run nor the current version gives out a new password. */
+function comparisonOf(situation: Situation): PasswordComparison {
+  const { observed, wanted, running, main } = situation;
+  const [values, earlier] = [valuesOf(situation), versionBeforePasswords(main.versions)];
+  const found = observed.passwords?.filter(({ accepted }) => accepted === "new") ?? [];
+  const given = running && earlier && earlier !== running ? passwordChanges(earlier, running.TaskGroups, values) : [];
+  return { changes: [...found, ...given], values, key: wanted.key };
+}
+
+/** Undefined if no service lacks a new password. */
+export function passwordReleaseOf(situation: Situation): PasswordRelease | undefined {
+  const { running, main, observed, wanted } = situation;
+  if (!running) return undefined;
+  if (!observed.passwords?.some(({ accepted }) => accepted === "new")) return interruptedRelease(situation, running);
+  const comparison = comparisonOf(situation);
+  const { groups, variables } = withNewPasswords(running.TaskGroups, situation.groups, comparison);
+  const released = groups.filter((group) => !isSameGroup(group, findGroup(running, group.Name)));
+  if (released.length === 0) return interruptedRelease(situation, running);
+  const revisions = wanted.translation.schedules
+    .flatMap((schedule) => scheduleWithPasswords(situation, schedule, comparison) ?? [])
+    .map(({ job }) => [job.ID, job.Meta[REVISION_META] ?? ""] as const);
+  const schedules = { ...releaseOf(main.versions, running)?.Schedules, ...Object.fromEntries(revisions) };
+  return { groups, released, variables, schedules };
+}
+
+function interruptedRelease({ main }: Situation, running: Job): PasswordRelease | undefined {
+  const [release, deployment] = [running.ComposeRelease, deploymentOf(main, running)];
+  if (!release?.IsPasswordChange || running.Stable || (deployment && !deploymentActive(deployment))) return undefined;
+  const released = running.TaskGroups.filter(({ Name }) => release.Released?.includes(Name));
+  return { groups: running.TaskGroups, released, variables: [], schedules: { ...release.Schedules } };
+}
+
+/** The schedule as it runs, with the new passwords. Undefined if it has them, or needs none. */
+function scheduleWithPasswords(
+  situation: Situation,
+  schedule: ProjectJob,
+  comparison: PasswordComparison,
+): ProjectJob | undefined {
+  const [current] = situation.job(schedule.job.ID).versions;
+  if (!current || comparison.changes.length === 0) return undefined;
+  const wanted = groupsOf(schedule.job);
+  const { groups, variables } = withNewPasswords(current.TaskGroups, wanted, comparison);
+  if (variables.length === 0) return undefined;
+  const { job } = projectJob(current, groups);
+  const timesOf = ({ Periodic }: ProjectJob["job"]): unknown => [Periodic?.Specs, Periodic?.TimeZone];
+  const isFinal = areSameGroups(groups, wanted) && deepEqual(timesOf(job), timesOf(schedule.job));
+  const own = digest(JSON.stringify([job.Meta[REVISION_META], variables.map(({ path }) => path)]), 16);
+  job.Meta[REVISION_META] = isFinal ? (schedule.job.Meta[REVISION_META] ?? own) : own;
+  return { job, variables };
+}
+
+/** Follows the main job's release of the passwords. */
+export const givePasswords =
+  (schedule: ProjectJob): Stage =>
+  (situation) => {
+    const next = scheduleWithPasswords(situation, schedule, comparisonOf(situation));
+    if (!next) return undefined;
+    const index = situation.job(next.job.ID).versions[0]?.JobModifyIndex ?? 0;
+    return { kind: "register", ...next, index, summary: `Give the schedule "${next.job.ID}" the new password` };
+  };
+
+const nameOf = ({ task, setting }: PasswordChange): string => `the new ${setting} of ${task}`;
+const CHANGE_IT = "An image reads it only when it creates the database, so change it there first";
+
+/** Why a run is refused. A migration that gets the password either sets it, or fails before a service gets it. */
+export function rejectedPassword(situation: Situation): string | undefined {
+  const { observed, wanted, groups } = situation;
+  const migrations = wanted.translation.oneShots
+    .filter((oneShot) => oneShot.isBeforeRelease && lastRunOf(situation, oneShot).status === "due")
+    .flatMap(({ job }) => groupsOf(job));
+  const schedules = wanted.translation.schedules.flatMap(({ job }) => groupsOf(job));
+  for (const change of observed.passwords?.filter(({ accepted }) => accepted === "old") ?? []) {
+    const usersIn = (all: readonly TaskGroup[]): string[] =>
+      all
+        .flatMap(({ Tasks }) => Tasks)
+        .filter((task) => task.Name !== change.task && usesPassword(task, change.after, valuesOf(situation)))
+        .map(({ Name }) => Name);
+    const users = usersIn([...groups, ...schedules]);
+    if (users.length > 0 && usersIn(migrations).length === 0)
+      return `${users.join(", ")} would get ${nameOf(change)}, which still accepts only the old one. ${CHANGE_IT}, with \`steppe compose exec\``;
+  }
+  return undefined;
+}
+
+export const warnOfPasswords: Stage = (situation) => {
+  for (const change of situation.observed.passwords ?? []) {
+    if (change.accepted === "old") situation.say("warning", `${nameOf(change)} is not accepted yet. ${CHANGE_IT}`);
+    if (change.accepted === "unknown")
+      situation.say(
+        "warning",
+        `${nameOf(change)} is not verified: no login has worked with it or with the old one, or the token lacks alloc-exec`,
+      );
+  }
+  return undefined;
+};

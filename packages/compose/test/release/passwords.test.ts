@@ -1,0 +1,94 @@
+import { describe, expect, test } from "@jest/globals";
+
+import { groupsOf, loginsOf, rehearse } from "../../src/index.js";
+import { revealed } from "../../src/translation/values.js";
+import { clusterWith, database, wantedOf } from "./projects.js";
+
+const db = (password: string, more = "") =>
+  database("db", "data", `environment: { POSTGRES_PASSWORD: "${password}", ${more} }`);
+const app = (name: string, tag: number, url: string, more = "") =>
+  `${name}: { image: "app:${tag}", environment: { URL: "${url}", TAG: ${tag} }, ${more} }`;
+
+/** The steps of a run, with the image and the values that each registration gives a service. */
+async function release(before: string[], after: string[], accepted = "new", options = {}) {
+  const [cluster, wanted] = [clusterWith([before]), wantedOf(after, options)];
+  const logins = loginsOf(wanted.translation, cluster.jobs.get("shop")!, cluster.values!);
+  const observed = { ...cluster, passwords: logins.map((login) => ({ ...login, accepted })) };
+  const dryRun = async () => ({ Warnings: "", FailedTGAllocs: null, Annotations: null });
+  const { steps, notes } = await rehearse(wanted, observed, dryRun);
+  const registrations = steps.filter(({ kind }) => kind === "register");
+  const values = [...cluster.values!, ...registrations.flatMap(({ variables }) => variables)];
+  const service = (at: number, name: string): string => {
+    const [task] = groupsOf(registrations[at].job).find(({ Name }) => Name === name)!.Tasks;
+    return [task.Config.image, ...Object.values(task.Env).map((text) => revealed(text, task, values))].join(" ");
+  };
+  const warnings = notes.flatMap(({ kind, text }) => (kind === "warning" ? text : []));
+  return { logins, registrations, service, warnings, refusal: steps.find(({ kind }) => kind === "refuse")?.reason };
+}
+
+describe("a password that the database has accepted", () => {
+  test("goes first, and leaves the other words that equal the old one", async () => {
+    const { service, registrations } = await release(
+      [db("postgres"), app("web", 1, "postgres://postgres:postgres@db/postgres")],
+      [db("a/b"), app("web", 2, "postgres://postgres:a%2Fb@db/postgres")],
+    );
+    expect(registrations.map(({ job }) => job.ComposeRelease.IsPasswordChange)).toEqual([true, undefined]);
+    expect(service(0, "web")).toBe("app:1 1 postgres://postgres:a%2Fb@db/postgres");
+    expect(service(1, "web")).toBe("app:2 2 postgres://postgres:a%2Fb@db/postgres");
+    expect(registrations[1].summary).toBe("Release the services (updates web)");
+  });
+
+  test.each([
+    ["the same database", "//app:old@db/shop", "//app:new@db/shop"],
+    ["another database", "//app:old@db/queue", "//app:old@db/queue"],
+  ])("reaches a removed service only from an equal value: %s", async (_, url, expected) => {
+    const { service } = await release(
+      [db("old"), app("web", 1, "//app:old@db/shop"), app("worker", 1, url)],
+      [db("new"), app("web", 2, "//app:new@db/shop")],
+    );
+    expect(service(0, "worker")).toBe(`app:1 1 ${expected}`);
+  });
+});
+
+test.each([
+  ["another user", db("new", "POSTGRES_USER: other")],
+  ["another volume", db("new").replace("data:", "other:")],
+  ["the same password", db("old", "TZ: UTC")],
+])("no login is tried for %s", async (_, changed) => {
+  expect((await release([db("old")], [changed])).logins).toEqual([]);
+});
+
+test.each([
+  ["both", []],
+  ["unknown", [expect.stringContaining("the new POSTGRES_PASSWORD of db is not verified")]],
+])("a release has one step if the password that works is: %s", async (accepted, expected) => {
+  const file = (password: string, tag: number) => [db(password), app("web", tag, `//app:${password}@db`)];
+  const { registrations, warnings } = await release(file("old", 1), file("new", 2), accepted);
+  expect([registrations.length, warnings]).toEqual([1, expected]);
+});
+
+describe("a password that the database does not accept yet", () => {
+  const AFTER = "depends_on: { migrate: { condition: service_completed_successfully } }";
+  const OLD = [db("old"), app("web", 1, "//app:old@db")];
+  const NEW = [db("s3cret"), app("web", 2, "//app:s3cret@db")];
+
+  test("is refused, with no word of it", async () => {
+    const { refusal } = await release(OLD, NEW, "old");
+    expect(refusal).toMatch(/^web would get the new POSTGRES_PASSWORD of db, .* add -allow new-password$/);
+    expect(refusal).not.toContain("s3cret");
+  });
+
+  test.each([
+    ["it is allowed", NEW, { allows: ["new-password"] }],
+    ["no service gets it", [NEW[0], OLD[1]], {}],
+    [
+      "a migration gets it first",
+      [NEW[0], app("migrate", 2, "//app:s3cret@db", "depends_on: [db]"), app("web", 2, "//app:s3cret@db", AFTER)],
+      {},
+    ],
+  ])("only gets a warning if %s", async (_, file, options) => {
+    const { refusal, warnings, registrations } = await release(OLD, file, "old", options);
+    expect([refusal, warnings]).toEqual([undefined, [expect.stringContaining("is not accepted yet")]]);
+    expect(registrations.some(({ job }) => job.ComposeRelease?.IsPasswordChange)).toBe(false);
+  });
+});
