@@ -88,6 +88,15 @@ describe("a Compose project on a simulated cluster", () => {
     expect(story).toContain("web1 does not become healthy");
   });
 
+  test("moves the domain to a sound service beside one whose canaries have never worked", async () => {
+    const { story } = await runReleases([
+      { change: "nothing", failure: crash("web") },
+      { change: "application", failure: crash("web") },
+      { change: "moved domain", failure: crash("added") },
+    ]);
+    expect(story.slice(story.indexOf("with the corrected file"))).toContain("is healthy, except for web");
+  });
+
   test("keeps the canary of a web service that has no working version to return to", async () => {
     const { outcomes } = await runReleases([
       { change: "added service", failure: { role: "web", bug: "no-image" } },

@@ -185,6 +185,8 @@ export interface StageMemory {
   /** Older servers have ignored the request to revert the followed version. */
   needsCommand?: boolean;
   hasKeptRecord?: boolean;
+  /** The groups whose promotion this run has requested before the servers' own. */
+  promotedEarly?: string[];
   /** The followed version was not yet stable when this run began to judge it. */
   hasSeenUnstable?: boolean;
   /** Somebody else has stopped or changed the main job, so repeating the command would undo that. */

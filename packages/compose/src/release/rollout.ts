@@ -41,6 +41,7 @@ import {
 } from "./groups.js";
 import { lastWorking, removedGroups, versionsUpTo } from "./history.js";
 import type { Step } from "./model.js";
+import { earlyPromotion } from "./promotion.js";
 import { keepsRelapsing, trackRelapses } from "./relapses.js";
 import { obstacleOf, PLACEMENT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
 
@@ -260,7 +261,7 @@ class Rollout {
     }
     if (watch.lastedMs("no deadline", !this.#isDeploying) > PATIENCE_MAX_MS)
       return watch.end(1, `Job "${version.ID}" is not healthy. ${why}`);
-    return WAIT;
+    return earlyPromotion(watch, version, namesOf(this.#judged)) ?? WAIT;
   }
 
   /** A dependency that is down and that the release does not change, once no other change can still correct it. */
