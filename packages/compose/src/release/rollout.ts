@@ -299,7 +299,11 @@ class Rollout {
     // A revert would stop the correction of a service that is down, and return to a version that is known to fail.
     const isCorrection = ({ Name }: TaskGroup): boolean =>
       this.#isOldVersionDown(Name) && !faults.some((one) => one.allocation.TaskGroup === Name);
-    if (starting.some(isCorrection)) return undefined;
+    const failing = faults.map(({ allocation }) => allocation.TaskGroup);
+    const next = this.#changed.filter((group) => isCorrection(group) && this.#isAboutToStart(group, failing));
+    const isIdle = next.length > 0 && starting.length === 0;
+    const mayStart = this.watch.lastedMs("next start", isIdle) <= PLACEMENT_PATIENCE_MS;
+    if (starting.some(isCorrection) || (next.length > 0 && mayStart)) return undefined;
     const isUpdate = ({ TaskGroup }: AllocListStub): boolean => this.#hasWorkedBefore(TaskGroup);
     // The fault of a new service ends the command without a revert, so the verdict on the others comes first.
     const isUndecided = copies.some((each) => isUpdate(each) && !isHealthy(each) && each.ClientStatus !== "unknown");
@@ -310,6 +314,14 @@ class Rollout {
     const { main, release } = this.watch;
     const old = copiesOf(main, name).filter(({ JobVersion }) => JobVersion < this.version.Version);
     return old.length > 0 ? areFailing(old) : release.DownBefore?.includes(name) === true;
+  }
+
+  /** Whether no new copy has started, and none waits for a group that is `failing`. */
+  #isAboutToStart(group: TaskGroup, failing: readonly string[]): boolean {
+    const awaited = new Set([group.Name]);
+    for (const name of awaited)
+      for (const { Group } of findGroup(this.version, name)?.DependsOn ?? []) awaited.add(Group);
+    return group.Count > 0 && !this.#copies(group).some(hasStarted) && !failing.some((name) => awaited.has(name));
   }
 
   /** Whether no new copy is healthy yet, and one is in its first start, which its `healthcheck` still allows. */

@@ -1,4 +1,4 @@
-import { expect, test } from "@jest/globals";
+import { describe, expect, test } from "@jest/globals";
 
 import { judgeVersion } from "../../src/release/rollout.js";
 import { Situation } from "../../src/release/situation.js";
@@ -52,6 +52,40 @@ test.each([
   const look = startRelease((tag) => [CACHE(tag), web("web", tag)], downBefore, oldHealth);
   expect([look(0, "starting", 0), look(40, "starting", 9)]).toEqual([undefined, undefined]);
   expect(look(41, "healthy", 9)).toBe("web keeps crashing");
+});
+
+describe("the correction of a service that is down, whose new copy has not started", () => {
+  /** When the crashes of the worker fail the release. */
+  function failureSeconds(awaited: string, startsAtSeconds: number) {
+    const file = (tag: number) => [
+      CACHE(1),
+      `web: { image: "app:${tag}", depends_on: [${awaited}], ${CHECK} }`,
+      `worker: { image: "app:${tag}" }`,
+    ];
+    const observed = clusterWith([file(2), file(1)], { isStable: false });
+    const main = observed.jobs.get("shop")!;
+    const own = { released: ["db", "web", "worker"], downBefore: ["web"], failure: undefined };
+    const StartedAt = "2026-01-01T00:00:00Z";
+    for (const copy of main.allocations) copy.ID = copy.TaskGroup;
+    for (let seconds = 0; seconds < 200; seconds += 5) {
+      const Health = seconds < startsAtSeconds + 20 ? "starting" : "healthy";
+      const web = seconds < startsAtSeconds ? { JobVersion: 0, Health: "unhealthy" } : { JobVersion: 1, Health };
+      Object.assign(main.allocations[0].TaskStates.db, { StartedAt });
+      Object.assign(main.allocations[1], { ...web, TaskStates: { web: { Health: web.Health, StartedAt } } });
+      main.allocations[2].TaskStates = { worker: { Health: "unhealthy", Restarts: seconds, StartedAt } };
+      const situation = new Situation(wantedOf(file(2)), observed, { watchedMs: seconds * 1000, own }, {});
+      if (judgeVersion(situation, main.versions[0]) === "failed") return seconds;
+    }
+    return undefined;
+  }
+
+  test.each([
+    ["is awaited", "db", 30, 50],
+    ["is awaited only as long as a placement", "db", Infinity, 55],
+    ["is not awaited if it waits for the service that fails", "worker", Infinity, 15],
+  ])("%s", (_name, awaited, startsAtSeconds, expected) => {
+    expect(failureSeconds(awaited, startsAtSeconds)).toBe(expected);
+  });
 });
 
 test("a database that never becomes healthy is named as the fault", () => {
