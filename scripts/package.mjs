@@ -11,7 +11,7 @@ import { assembleDebian } from "./package/debian.mjs";
 import { fetchNode } from "./package/node.mjs";
 import { formatNotice, NOTICES } from "./package/notices.mjs";
 import { copyrightOf, missingTools, PROCESSORS, toolchainOf } from "./package/processors.mjs";
-import { compileProgram, installProgram, run } from "./package/program.mjs";
+import { compileProgram, installProgram, pack, run } from "./package/program.mjs";
 import { buildRestic } from "./package/restic.mjs";
 import { prepare, root } from "./prepare.mjs";
 
@@ -31,7 +31,7 @@ if (problem !== undefined) {
 await prepare();
 rmSync(out, { recursive: true, force: true });
 mkdirSync(out);
-run("npm", "pack", "--silent", "--pack-destination", out);
+pack(out);
 const tarball = join(out, `steppe-${manifest.version}.tgz`);
 for (const path of [tarball, ...arches.flatMap(buildPackages)]) {
   const content = readFileSync(path);

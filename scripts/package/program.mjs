@@ -55,6 +55,9 @@ export function compileProgram(node, program) {
   run(node, "-e", `import(${JSON.stringify(loader)}).then((m) => m.writeCompiled(${JSON.stringify(script)}))`);
 }
 
+/** Each `npm pack` replaces the checkout's `dist` and then reads it, so two of them take turns. */
+export const pack = (directory) => run("flock", root, "npm", "pack", "--silent", "--pack-destination", directory);
+
 /** Addons for other systems, and what only compilers read, are most of some packages. */
 function isNeeded(path, arch) {
   const prebuilt = /\/prebuilds\/([^/]+)/.exec(path);
@@ -65,7 +68,7 @@ function isNeeded(path, arch) {
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const directory = resolve(process.argv[2] ?? "");
-  run("npm", "pack", "--silent", "--pack-destination", directory);
+  pack(directory);
   const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
   const tarball = join(directory, `steppe-${version}.tgz`);
   const program = installProgram(tarball, directory);
