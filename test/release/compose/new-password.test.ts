@@ -51,10 +51,21 @@ services:
 secrets: { login: { file: login.txt } }
 volumes: { data: {} }
 `;
+const QUEUE = `
+name: queue
+services:
+  broker:
+    image: rabbitmq:3
+    environment: { RABBITMQ_DEFAULT_USER: app, RABBITMQ_DEFAULT_PASS: "\${PASSWORD}" }
+    volumes: ["data:/var/lib/rabbitmq"]
+    healthcheck: { test: "netstat -ltn | grep :5672", interval: 1s, start_period: 2m }
+  consumer: { image: "busybox:1", command: sleep inf, environment: { URL: "amqp://app:\${IN_URL}@broker" } }
+volumes: { data: {} }
+`;
 
 const missing = missingForDatabases || missingPrograms("mariadb-install-db");
 unlessMissing(missing).describe("a release that changes the password of a database", () => {
-  const { machine, inside, addImage } = databaseReleases("postgres", "mariadb");
+  const { machine, inside, addImage } = databaseReleases("postgres", "mariadb", "rabbitmq");
   beforeAll(() => {
     addImage("postgres", "postgres:17", "exec entrypoint postgres");
     addImage("postgres", "client:1", "exec sleep inf");
@@ -152,5 +163,17 @@ unlessMissing(missing).describe("a release that changes the password of a databa
       output: expect.stringContaining("has a new password"),
     });
     expect(inside("site", "cat", "/run/secrets/login")).toBe("two");
+  });
+
+  test("asks RabbitMQ too", async () => {
+    const variables =
+      "HOME=/var/lib/rabbitmq LANG=C.UTF-8 RABBITMQ_LOGS=- PATH=/usr/lib/rabbitmq/sbin:/usr/lib/erlang/bin:/bin";
+    addImage("rabbitmq", "rabbitmq:3", "exec rabbitmq-server", `ENV ${variables}`);
+    writeFileSync(machine.path("compose.yaml"), QUEUE);
+    expect(await run("compose up", "one", "1")).toMatchObject({ code: 0 });
+    const plan = async () => (await run("job plan compose.yaml", "t w'o", "1")).output;
+    expect(await plan()).toContain("consumer would get the new RABBITMQ_DEFAULT_PASS of broker");
+    inside("broker", "rabbitmqctl", "change_password", "app", "t w'o");
+    expect(await plan()).toContain("1. A database has a new password");
   });
 });

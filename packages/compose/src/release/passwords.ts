@@ -16,6 +16,11 @@ PGPASSWORD=$password PGCONNECT_TIMEOUT=5 exec psql -Xw -h "$1" -U "\${user:-post
 const mysql = (user: string): string => `client=$(command -v mariadb || command -v mysql)
 MYSQL_PWD=$password exec "$client" --no-defaults --connect-timeout=5 -h "$1" -u "${user}" -e "select 1"`;
 const MYSQL_USER = '${MARIADB_USER:-${MYSQL_USER:-$(file "${MARIADB_USER_FILE:-$MYSQL_USER_FILE}")}}';
+// Both shells, and RabbitMQ's command, ask for a password that their arguments lack.
+const MONGO = `user=\${MONGO_INITDB_ROOT_USERNAME:-$(file "$MONGO_INITDB_ROOT_USERNAME_FILE")}
+printf '%s\\n' "$password" |
+  HOME=/tmp "$(command -v mongosh || command -v mongo)" --host "$1" --authenticationDatabase admin --eval 1 -u "$user" -p`;
+const RABBITMQ = `printf '%s\\n' "$password" | rabbitmqctl authenticate_user "\${RABBITMQ_DEFAULT_USER:-guest}"`;
 
 /** By a setting of those images: a script that exits with 0 if it can log in with the password on its input. */
 const LOGINS: Readonly<Record<string, string>> = {
@@ -24,8 +29,10 @@ const LOGINS: Readonly<Record<string, string>> = {
   MARIADB_PASSWORD: mysql(MYSQL_USER),
   MYSQL_ROOT_PASSWORD: mysql("root"),
   MARIADB_ROOT_PASSWORD: mysql("root"),
+  MONGO_INITDB_ROOT_PASSWORD: MONGO,
+  RABBITMQ_DEFAULT_PASS: RABBITMQ,
 };
-const USER_ITEM = /^environment\.(POSTGRES|MYSQL|MARIADB)_USER/;
+const USER_ITEM = /^environment\.(POSTGRES|MYSQL|MARIADB|MONGO_INITDB_ROOT|RABBITMQ_DEFAULT)_USER/;
 
 /** A command for the running database, to be given each password as one line. */
 export interface Login extends PasswordChange {

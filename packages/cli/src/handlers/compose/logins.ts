@@ -4,7 +4,7 @@ import type { Login, TriedPassword } from "@steppe/compose";
 import type { Invocation } from "../../invocation.js";
 import { exitCodeOf } from "../allocations/allocation-exec.js";
 
-const LOGIN_TIMEOUT_MS = 15_000;
+const LOGIN_TIMEOUT_MS = 30_000;
 
 export async function tryPasswords(invocation: Invocation, login: Login): Promise<TriedPassword> {
   const { allocationID: id, command, ...change } = login;
