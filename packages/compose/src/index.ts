@@ -10,6 +10,7 @@ export {
 export type { Location, Problem } from "./model/problems.js";
 export type { Project } from "./model/project.js";
 export { groupsOf, nodeOf } from "./release/groups.js";
+export { loginOf } from "./release/logins.js";
 export {
   type Decision,
   type DryRun,
@@ -19,6 +20,7 @@ export {
   type Note,
   type Observed,
   type ObservedJob,
+  type PasswordChange,
   type ProjectState,
   type ReleaseOptions,
   type Response,
@@ -41,8 +43,8 @@ export {
 export { foreignJobReason, isReleasedJob } from "./release/refusals.js";
 export { releaseOf, releasesOf, rollbackTargetOf, unreleasedSchedules } from "./release/releases.js";
 export { oldValueRisks, tasksToCompare } from "./release/old-values.js";
-export { versionBeforePasswords } from "./release/password-release.js";
-export { type Login, loginsOf } from "./release/passwords.js";
+export { passwordVerdict } from "./release/password-release.js";
+export { earlierPasswords, passwordsToTry } from "./release/passwords.js";
 export { planRollback, type RollbackPlan } from "./release/rollback.js";
 export { selectedServices, selectServices } from "./release/selection.js";
 export { isRemoved } from "./release/situation.js";

@@ -96,6 +96,12 @@ unlessMissing(missing).describe("a release that changes the password of a databa
     expect([code, machine.containers("db")]).toEqual([1, before]);
   });
 
+  test("is still refused after a release of the database alone", async () => {
+    expect(await run("compose up db", "s3cr/et", "2")).toMatchObject({ code: 0 });
+    expect((await run("compose up", "s3cr/et", "2")).output).toContain("would get the new POSTGRES_PASSWORD");
+    expect(await run("compose up", "postgres", "1")).toMatchObject({ code: 0 });
+  });
+
   test("leaves all services and the schedule with it if another change fails", async () => {
     change("s3cr/et");
     const plan = await run("job plan compose.yaml", "s3cr/et", "2");
@@ -113,7 +119,7 @@ unlessMissing(missing).describe("a release that changes the password of a databa
     expect(await outcome).toMatchObject({ code: 1, output: expect.stringContaining("the version before it runs") });
     expect(await logins()).toEqual(["1", "1", "1"]);
     expect(machine.containers("db")).toEqual([second]);
-    expect((await machine.steppe("compose releases")).output).toMatch(/revert of 2.*\n.*reverted.*\n.*new password/);
+    expect((await machine.steppe("compose releases")).output).toMatch(/revert of 4.*\n.*reverted.*\n.*new password/);
   }, 400_000);
 
   test("does so if a migration fails, and a rollback of the corrected file keeps it", async () => {
@@ -150,6 +156,14 @@ unlessMissing(missing).describe("a release that changes the password of a databa
     expect(await run("compose up", "fourth", "1")).toMatchObject({ code: 0 });
     expect(await logins()).toEqual(["1", "1", "1"]);
   }, 400_000);
+
+  test("fails afterwards if the database did not run before, and lacks it", async () => {
+    expect(await machine.steppe("compose down")).toMatchObject({ code: 0 });
+    expect(await run("compose up", "fifth", "1")).toMatchObject({
+      code: 1,
+      output: expect.stringContaining("web, worker, report cannot log in with the new POSTGRES_PASSWORD of db"),
+    });
+  });
 
   test("asks MariaDB too, also for a password in a file", async () => {
     writeFileSync(machine.path("compose.yaml"), BLOG);

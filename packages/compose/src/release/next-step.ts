@@ -5,7 +5,7 @@ import { canonicalizeJob, decodeJob } from "@steppe/structs";
 
 import type { Decision, DryRun, JobToRegister, Memory, Note, Observed, Response, Step, Wanted } from "./model.js";
 import { awaitEarlierRuns, runOnce } from "./one-shots.js";
-import { givePasswords, warnOfPasswords } from "./password-release.js";
+import { givePasswords, warnOfRejectedPasswords } from "./password-release.js";
 import { announceRemovals, checkFile, checkJobs, checkWithServers, removedJobs } from "./refusals.js";
 import { registerSchedule } from "./schedules.js";
 import { withOtherServices } from "./selection.js";
@@ -30,7 +30,7 @@ const purgeRemovedJobs: Stage = (situation) => {
 function stagesOf({ translation: { main, oneShots, schedules }, options }: Wanted): Stage[] {
   const first =
     options.rollbackTo === undefined
-      ? [checkFile, checkWithServers, announceRemovals, warnOfPasswords, prepareStorage]
+      ? [checkFile, checkWithServers, announceRemovals, warnOfRejectedPasswords, prepareStorage]
       : [checkJobs, checkWithServers];
   const earlier = oneShots.filter(({ isBeforeRelease }) => isBeforeRelease);
   const later = oneShots.filter(({ isBeforeRelease }) => !isBeforeRelease);

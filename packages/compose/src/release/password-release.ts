@@ -5,13 +5,13 @@ import { deepEqual, deploymentActive, findGroup, type Job, type TaskGroup } from
 
 import { digest } from "../translation/context.js";
 import { REVISION_META } from "../translation/revision.js";
-import { jobsOf, type ProjectJob } from "../translation/translate.js";
+import { jobsOf, type ProjectJob, type Translation } from "../translation/translate.js";
 import type { Variable } from "../translation/values.js";
 import { deploymentOf } from "./copies.js";
 import { areSameGroups, groupsOf, isSameGroup } from "./groups.js";
-import type { PasswordChange } from "./model.js";
+import type { PasswordChange, TriedPassword } from "./model.js";
 import { lastRunOf } from "./one-shots.js";
-import { passwordChanges, type PasswordComparison, usesPassword, withNewPasswords } from "./passwords.js";
+import { hasNewPassword, type PasswordComparison, usersOfPassword, withNewPasswords } from "./passwords.js";
 import { releaseOf } from "./releases.js";
 import { projectJob } from "./rollback.js";
 import type { Situation, Stage } from "./situation.js";
@@ -25,30 +25,23 @@ export interface PasswordRelease {
   readonly schedules: Record<string, string>;
 }
 
-/** The newest version that is no release of a password. */
-export const versionBeforePasswords = (versions: readonly Job[]): Job | undefined =>
-  versions.find(({ ComposeRelease }) => !ComposeRelease?.IsPasswordChange);
-
-const valuesOf = ({ observed, wanted }: Situation): Variable[] => [
-  ...(observed.values ?? []),
-  ...jobsOf(wanted.translation).flatMap(({ variables }) => variables),
-];
-
-/** Without changes if neither this run nor the current version gives out a new password. */
-function comparisonOf(situation: Situation): PasswordComparison {
-  const { observed, wanted, running, main } = situation;
-  const [values, earlier] = [valuesOf(situation), versionBeforePasswords(main.versions)];
-  const found = observed.passwords?.filter(({ accepted }) => accepted === "new") ?? [];
-  const given = running && earlier && earlier !== running ? passwordChanges(earlier, running.TaskGroups, values) : [];
-  return { changes: [...found, ...given], values, key: wanted.key };
+function comparisonOf({ observed, wanted, running }: Situation): PasswordComparison {
+  const values = [...(observed.values ?? []), ...jobsOf(wanted.translation).flatMap(({ variables }) => variables)];
+  // A run that continues the release of a password can meet the database in its restart.
+  const isReleased = (change: PasswordChange): boolean =>
+    running?.ComposeRelease?.IsPasswordChange === true && hasNewPassword(running, change, values);
+  const changes = (observed.passwords ?? []).filter(
+    (change) => change.accepted === "new" || (change.accepted === "unknown" && isReleased(change)),
+  );
+  return { changes, values, key: wanted.key };
 }
 
 /** Undefined if no service lacks a new password. */
 export function passwordReleaseOf(situation: Situation): PasswordRelease | undefined {
-  const { running, main, observed, wanted } = situation;
+  const { running, main, wanted } = situation;
   if (!running) return undefined;
-  if (!observed.passwords?.some(({ accepted }) => accepted === "new")) return interruptedRelease(situation, running);
   const comparison = comparisonOf(situation);
+  if (comparison.changes.length === 0) return interruptedRelease(situation, running);
   const { groups, variables } = withNewPasswords(running.TaskGroups, situation.groups, comparison);
   const released = groups.filter((group) => !isSameGroup(group, findGroup(running, group.Name)));
   if (released.length === 0) return interruptedRelease(situation, running);
@@ -98,34 +91,43 @@ export const givePasswords =
 const nameOf = ({ task, setting }: PasswordChange): string => `the new ${setting} of ${task}`;
 const CHANGE_IT = "An image reads it only when it creates the database, so change it there first";
 
+const lastingUsers = ({ main, schedules }: Translation, change: PasswordChange): string[] =>
+  usersOfPassword([main ?? [], schedules].flat(), change);
+
 /** Why a run is refused. A migration that gets the password either sets it, or fails before a service gets it. */
 export function rejectedPassword(situation: Situation): string | undefined {
-  const { observed, wanted, groups } = situation;
-  const migrations = wanted.translation.oneShots
-    .filter((oneShot) => oneShot.isBeforeRelease && lastRunOf(situation, oneShot).status === "due")
-    .flatMap(({ job }) => groupsOf(job));
-  const schedules = wanted.translation.schedules.flatMap(({ job }) => groupsOf(job));
-  for (const change of observed.passwords?.filter(({ accepted }) => accepted === "old") ?? []) {
-    const usersIn = (all: readonly TaskGroup[]): string[] =>
-      all
-        .flatMap(({ Tasks }) => Tasks)
-        .filter((task) => task.Name !== change.task && usesPassword(task, change.after, valuesOf(situation)))
-        .map(({ Name }) => Name);
-    const users = usersIn([...groups, ...schedules]);
-    if (users.length > 0 && usersIn(migrations).length === 0)
+  const { translation } = situation.wanted;
+  const migrations = translation.oneShots.filter(
+    (oneShot) => oneShot.isBeforeRelease && lastRunOf(situation, oneShot).status === "due",
+  );
+  for (const change of situation.observed.passwords?.filter(({ accepted }) => accepted === "old") ?? []) {
+    const users = lastingUsers(translation, change);
+    if (users.length > 0 && usersOfPassword(migrations, change).length === 0)
       return `${users.join(", ")} would get ${nameOf(change)}, which still accepts only the old one. ${CHANGE_IT}, with \`steppe compose exec\``;
   }
   return undefined;
 }
 
-export const warnOfPasswords: Stage = (situation) => {
-  for (const change of situation.observed.passwords ?? []) {
-    if (change.accepted === "old") situation.say("warning", `${nameOf(change)} is not accepted yet. ${CHANGE_IT}`);
-    if (change.accepted === "unknown")
-      situation.say(
-        "warning",
-        `${nameOf(change)} is not verified: no login has worked with it or with the old one, or the token lacks alloc-exec`,
-      );
-  }
+export const warnOfRejectedPasswords: Stage = (situation) => {
+  for (const change of situation.observed.passwords?.filter(({ accepted }) => accepted === "old") ?? [])
+    situation.say("warning", `${nameOf(change)} is not accepted yet. ${CHANGE_IT}`);
   return undefined;
 };
+
+/** What a login after a successful release has found. Undefined if the password works, or no service has it. */
+export function passwordVerdict(
+  translation: Translation,
+  tried: TriedPassword,
+): { isFailure: boolean; text: string } | undefined {
+  const users = lastingUsers(translation, tried).join(", ");
+  if (users === "" || tried.accepted === "new" || tried.accepted === "both") return undefined;
+  return tried.accepted === "old"
+    ? {
+        isFailure: true,
+        text: `${users} cannot log in with ${nameOf(tried)}, which still accepts only the old one. Change it there now, with \`steppe compose exec\``,
+      }
+    : {
+        isFailure: false,
+        text: `Warning: ${nameOf(tried)} is not verified: no login has worked with it or with the old one, or the token lacks alloc-exec`,
+      };
+}

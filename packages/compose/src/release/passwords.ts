@@ -3,42 +3,11 @@
 import { findGroup, type Job, type Task, type TaskGroup } from "@steppe/structs";
 
 import { registeredFiles } from "../translation/file-copies.js";
-import type { Translation } from "../translation/translate.js";
+import type { ProjectJob, Translation } from "../translation/translate.js";
 import { type Variable, variablePathsOf, withItems } from "../translation/values.js";
-import { copiesOf } from "./copies.js";
 import { groupsOf, hasSameData } from "./groups.js";
-import type { ObservedJob, PasswordChange } from "./model.js";
-
-/** The usual images trust callers on loopback, so a login goes to the container's own address. */
-const PREPARE = 'IFS= read -r password; set -- $(hostname -i); file() { [ -z "$1" ] || cat "$1"; }';
-const POSTGRES = `user=\${POSTGRES_USER:-$(file "$POSTGRES_USER_FILE")}
-PGPASSWORD=$password PGCONNECT_TIMEOUT=5 exec psql -Xw -h "$1" -U "\${user:-postgres}" -d template1 -c "select 1"`;
-const mysql = (user: string): string => `client=$(command -v mariadb || command -v mysql)
-MYSQL_PWD=$password exec "$client" --no-defaults --connect-timeout=5 -h "$1" -u "${user}" -e "select 1"`;
-const MYSQL_USER = '${MARIADB_USER:-${MYSQL_USER:-$(file "${MARIADB_USER_FILE:-$MYSQL_USER_FILE}")}}';
-// Both shells, and RabbitMQ's command, ask for a password that their arguments lack.
-const MONGO = `user=\${MONGO_INITDB_ROOT_USERNAME:-$(file "$MONGO_INITDB_ROOT_USERNAME_FILE")}
-printf '%s\\n' "$password" |
-  HOME=/tmp "$(command -v mongosh || command -v mongo)" --host "$1" --authenticationDatabase admin --eval 1 -u "$user" -p`;
-const RABBITMQ = `printf '%s\\n' "$password" | rabbitmqctl authenticate_user "\${RABBITMQ_DEFAULT_USER:-guest}"`;
-
-/** By a setting of those images: a script that exits with 0 if it can log in with the password on its input. */
-const LOGINS: Readonly<Record<string, string>> = {
-  POSTGRES_PASSWORD: POSTGRES,
-  MYSQL_PASSWORD: mysql(MYSQL_USER),
-  MARIADB_PASSWORD: mysql(MYSQL_USER),
-  MYSQL_ROOT_PASSWORD: mysql("root"),
-  MARIADB_ROOT_PASSWORD: mysql("root"),
-  MONGO_INITDB_ROOT_PASSWORD: MONGO,
-  RABBITMQ_DEFAULT_PASS: RABBITMQ,
-};
-const USER_ITEM = /^environment\.(POSTGRES|MYSQL|MARIADB|MONGO_INITDB_ROOT|RABBITMQ_DEFAULT)_USER/;
-
-/** A command for the running database, to be given each password as one line. */
-export interface Login extends PasswordChange {
-  readonly allocationID: string;
-  readonly command: readonly string[];
-}
+import { PASSWORD_SETTINGS, USER_SETTING } from "./logins.js";
+import type { Observed, PasswordChange } from "./model.js";
 
 /** The stored texts of a task, by names such as `environment.DATABASE_URL`. */
 type Items = ReadonlyMap<string, string>;
@@ -64,20 +33,21 @@ function passwordOf(task: Task, setting: string, values: readonly Variable[]): s
   return content?.toString().replace(/\n$/, "") ?? items.get(`environment.${setting}`);
 }
 
+export function hasNewPassword(version: Job, change: PasswordChange, values: readonly Variable[]): boolean {
+  const task = findGroup(version, change.group)?.Tasks.find(({ Name }) => Name === change.task);
+  return task !== undefined && passwordOf(task, change.setting, values) === change.after;
+}
+
 /** The passwords that differ between `version` and `groups`, for the same users and the same data. */
-export function passwordChanges(
-  version: Job,
-  groups: readonly TaskGroup[],
-  values: readonly Variable[],
-): PasswordChange[] {
+function passwordChanges(version: Job, groups: readonly TaskGroup[], values: readonly Variable[]): PasswordChange[] {
   const usersOf = (task: Task): string =>
-    JSON.stringify([...itemsOf(task, values)].filter(([item]) => USER_ITEM.test(item)).sort());
+    JSON.stringify([...itemsOf(task, values)].filter(([item]) => USER_SETTING.test(item)).sort());
   return groups.flatMap((group) => {
     const old = findGroup(version, group.Name);
     return (old && hasSameData(old, group) ? old.Tasks : []).flatMap((oldTask) => {
       const task = group.Tasks.find(({ Name }) => Name === oldTask.Name);
       if (!task || usersOf(task) !== usersOf(oldTask)) return [];
-      return Object.keys(LOGINS).flatMap((setting) => {
+      return PASSWORD_SETTINGS.flatMap((setting) => {
         const [before, after] = [oldTask, task].map((each) => passwordOf(each, setting, values));
         return before && after && before !== after
           ? { group: group.Name, task: task.Name, setting, before, after }
@@ -87,26 +57,60 @@ export function passwordChanges(
   });
 }
 
-/** What to try before a release. `stored` has the variables of the services with storage. */
-export function loginsOf({ main, traits }: Translation, job: ObservedJob, stored: readonly Variable[]): Login[] {
-  const [current] = job.versions;
-  if (!main || !current || current.Stop) return [];
-  const databases = groupsOf(main.job).filter(({ Name }) => traits.get(Name)?.hasDatabase);
-  return passwordChanges(current, databases, [...stored, ...main.variables]).flatMap((change) => {
-    const copy = copiesOf(job, change.group).find(({ ClientStatus }) => ClientStatus === "running");
-    const command = ["sh", "-c", `${PREPARE}\n${LOGINS[change.setting]}`];
-    return copy ? { ...change, allocationID: copy.ID, command } : [];
-  });
+/**
+ * The passwords that the file's databases had in a kept version, in place of the file's. A release can end after the
+ * database alone, so the current version does not tell. `stored` has the variables of the services with storage.
+ */
+export function earlierPasswords(
+  { main, traits }: Translation,
+  versions: readonly Job[],
+  stored: readonly Variable[],
+): PasswordChange[] {
+  const databases = (main ? groupsOf(main.job) : []).filter(({ Name }) => traits.get(Name)?.hasDatabase);
+  const values = [...stored, ...(main?.variables ?? [])];
+  const changes = versions.flatMap((version) => passwordChanges(version, databases, values));
+  return [...new Map(changes.map((change) => [JSON.stringify(change), change])).values()];
 }
 
-export const usesPassword = (task: Task, password: string, values: readonly Variable[]): boolean =>
-  [...itemsOf(task, values)].some(([item, stored]) => hasPassword(textOf(item, stored), password));
+/** The `earlierPasswords` that the file replaces in a service or a schedule. `stored` has the variables of those too. */
+export function passwordsToTry(
+  translation: Translation,
+  jobs: Observed["jobs"],
+  stored: readonly Variable[],
+): PasswordChange[] {
+  const lasting = [translation.main ?? [], translation.schedules].flat();
+  const values = [...stored, ...lasting.flatMap(({ variables }) => variables)];
+  return earlierPasswords(translation, jobs.get(translation.name)?.versions ?? [], stored).filter((change) =>
+    lasting.some(({ job }) => {
+      const current = jobs.get(job.ID)?.versions[0]?.TaskGroups ?? [];
+      return withNewPasswords(current, groupsOf(job), { changes: [change], values, key: "" }).variables.length > 0;
+    }),
+  );
+}
+
+/** The tasks of these jobs of a file that get the new password, apart from the database. */
+export const usersOfPassword = (jobs: readonly ProjectJob[], change: PasswordChange): string[] =>
+  jobs.flatMap(({ job, variables }) =>
+    groupsOf(job)
+      .flatMap(({ Tasks }) => Tasks)
+      .filter((task) =>
+        [...itemsOf(task, variables)].some(([item, stored]) => hasPassword(textOf(item, stored), change.after)),
+      )
+      .flatMap(({ Name }) => (Name === change.task ? [] : Name)),
+  );
 
 /** What a comparison of two versions of a job needs. `values` has the variables of both. */
 export interface PasswordComparison {
   readonly changes: readonly PasswordChange[];
   readonly values: readonly Variable[];
   readonly key: string;
+}
+
+/** A text that has the new password already can hold a short old one by chance, as a URL holds "postgres". */
+function timesOfNew(text: string, { before, after }: PasswordChange): number {
+  const longer = before.includes(after) ? spellingsOf(before) : [];
+  const rest = longer.reduce((each, word) => each.replaceAll(word, "\0"), text);
+  return spellingsOf(after).reduce((times, word) => times + rest.split(word).length - 1, 0);
 }
 
 function differsOnlyInPassword(a: string, b: string, { before, after }: PasswordChange): boolean {
@@ -127,7 +131,7 @@ function replacementOf(
 ): string | undefined {
   const old = textOf(item, stored);
   for (const change of changes.filter(({ before }) => hasPassword(old, before))) {
-    const isNew = (next = stored): boolean => next !== stored && hasPassword(textOf(item, next), change.after);
+    const isNew = (next = stored): boolean => timesOfNew(textOf(item, next), change) > timesOfNew(old, change);
     const isEqual = (next = stored): boolean => isNew(next) && differsOnlyInPassword(old, textOf(item, next), change);
     const found = own?.has(item) ? [own.get(item)].find(isNew) : all.map((items) => items.get(item)).find(isEqual);
     if (found !== undefined) return found;

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "@jest/globals";
 
-import { groupsOf, loginsOf, rehearse } from "../../src/index.js";
+import { groupsOf, passwordsToTry, passwordVerdict, rehearse } from "../../src/index.js";
 import { revealed } from "../../src/translation/values.js";
 import { clusterWith, database, wantedOf } from "./projects.js";
 
@@ -10,20 +10,33 @@ const app = (name: string, tag: number, url: string, more = "") =>
   `${name}: { image: "app:${tag}", environment: { URL: "${url}", TAG: ${tag} }, ${more} }`;
 
 /** The steps of a run, with the image and the values that each registration gives a service. */
-async function release(before: string[], after: string[], accepted = "new", options = {}) {
-  const [cluster, wanted] = [clusterWith([before]), wantedOf(after, options)];
-  const logins = loginsOf(wanted.translation, cluster.jobs.get("shop")!, cluster.values!);
+async function release(before: string[], after: string[], accepted = "new", options = {}, earlier?: string[]) {
+  const files = earlier ? [before, earlier] : [before];
+  const cluster = {
+    ...clusterWith(files),
+    values: files.flatMap((file) => wantedOf(file).translation.main!.variables),
+  };
+  const wanted = wantedOf(after, options);
+  const logins = passwordsToTry(wanted.translation, cluster.jobs, cluster.values);
   const observed = { ...cluster, passwords: logins.map((login) => ({ ...login, accepted })) };
   const dryRun = async () => ({ Warnings: "", FailedTGAllocs: null, Annotations: null });
   const { steps, notes } = await rehearse(wanted, observed, dryRun);
   const registrations = steps.filter(({ kind }) => kind === "register");
-  const values = [...cluster.values!, ...registrations.flatMap(({ variables }) => variables)];
+  const values = [...cluster.values, ...registrations.flatMap(({ variables }) => variables)];
   const service = (at: number, name: string): string => {
     const [task] = groupsOf(registrations[at].job).find(({ Name }) => Name === name)!.Tasks;
     return [task.Config.image, ...Object.values(task.Env).map((text) => revealed(text, task, values))].join(" ");
   };
   const warnings = notes.flatMap(({ kind, text }) => (kind === "warning" ? text : []));
-  return { logins, registrations, service, warnings, refusal: steps.find(({ kind }) => kind === "refuse")?.reason };
+  const verdicts = observed.passwords.flatMap((tried) => passwordVerdict(wanted.translation, tried) ?? []);
+  return {
+    verdicts,
+    logins,
+    registrations,
+    service,
+    warnings,
+    refusal: steps.find(({ kind }) => kind === "refuse")?.reason,
+  };
 }
 
 describe("a password that the database has accepted", () => {
@@ -36,6 +49,26 @@ describe("a password that the database has accepted", () => {
     expect(service(0, "web")).toBe("app:1 1 postgres://postgres:a%2Fb@db/postgres");
     expect(service(1, "web")).toBe("app:2 2 postgres://postgres:a%2Fb@db/postgres");
     expect(registrations[1].summary).toBe("Release the services (updates web)");
+  });
+
+  test.each([
+    ["old", "postgres"],
+    ["secret1", "secret"],
+    ["secret", "secret1"],
+  ])("is found in a URL if it was %s, and is %s", async (before, after) => {
+    const file = (password: string, tag: number) => [db(password), app("web", tag, `postgres://app:${password}@db`)];
+    expect((await release(file(before, 1), file(after, 2))).service(0, "web")).toBe(
+      `app:1 1 postgres://app:${after}@db`,
+    );
+  });
+
+  test("makes no later change of a URL go first, although that still holds the old one", async () => {
+    const file = (password: string, name: string) => [
+      db(password),
+      app("web", 1, `postgres://app:${password}@db/${name}`),
+    ];
+    const { logins } = await release(file("new", "a"), file("new", "b"), "new", {}, file("postgres", "a"));
+    expect(logins).toEqual([]);
   });
 
   test.each([
@@ -60,11 +93,11 @@ test.each([
 
 test.each([
   ["both", []],
-  ["unknown", [expect.stringContaining("the new POSTGRES_PASSWORD of db is not verified")]],
+  ["unknown", [{ isFailure: false, text: expect.stringContaining("POSTGRES_PASSWORD of db is not verified") }]],
 ])("a release has one step if the password that works is: %s", async (accepted, expected) => {
   const file = (password: string, tag: number) => [db(password), app("web", tag, `//app:${password}@db`)];
-  const { registrations, warnings } = await release(file("old", 1), file("new", 2), accepted);
-  expect([registrations.length, warnings]).toEqual([1, expected]);
+  const { registrations, verdicts } = await release(file("old", 1), file("new", 2), accepted);
+  expect([registrations.length, verdicts]).toEqual([1, expected]);
 });
 
 describe("a password that the database does not accept yet", () => {
@@ -76,6 +109,14 @@ describe("a password that the database does not accept yet", () => {
     const { refusal } = await release(OLD, NEW, "old");
     expect(refusal).toMatch(/^web would get the new POSTGRES_PASSWORD of db, .* add -allow new-password$/);
     expect(refusal).not.toContain("s3cret");
+  });
+
+  test("is refused too if the database alone has been released with it", async () => {
+    expect((await release([NEW[0], OLD[1]], NEW, "old", {}, OLD)).refusal).toContain("web would get the new");
+  });
+
+  test("is not tried again once all services have it", async () => {
+    expect((await release(NEW, [NEW[0], app("web", 3, "//app:s3cret@db")], "old", {}, OLD)).logins).toEqual([]);
   });
 
   test.each([

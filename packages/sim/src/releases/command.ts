@@ -4,11 +4,13 @@ import {
   type Decision,
   type DryRun,
   isReleasedJob,
-  loginsOf,
+  loginOf,
   nextStep,
   NO_NODE,
   type Observed,
   type ObservedJob,
+  type PasswordChange,
+  passwordsToTry,
   planRollback,
   type ProjectState,
   type Response,
@@ -87,11 +89,11 @@ export class ReleaseCommand {
   }
 
   #tryPasswords({ translation }: Wanted, { jobs, values = [] }: Observed): TriedPassword[] {
-    const main = jobs.get(PROJECT);
-    const isUp = (id: string): boolean => this.site.processes.some(({ allocationId }) => allocationId === id);
-    return (main ? loginsOf(translation, main, values) : []).map((login) => ({
-      ...login,
-      accepted: isUp(login.allocationID) && login.after === this.password ? "new" : "unknown",
+    const isUp = (change: PasswordChange): boolean =>
+      this.site.processes.some(({ allocationId }) => allocationId === loginOf(jobs.get(PROJECT), change)?.allocationID);
+    return passwordsToTry(translation, jobs, values).map((change) => ({
+      ...change,
+      accepted: isUp(change) && change.after === this.password ? "new" : "unknown",
     }));
   }
 

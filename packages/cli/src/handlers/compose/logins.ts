@@ -1,14 +1,19 @@
 // Tries the old and the new password of a database that a file changes, with the client in the database's container.
-import type { Login, TriedPassword } from "@steppe/compose";
+import { loginOf, type ObservedJob, type PasswordChange, type TriedPassword } from "@steppe/compose";
 
 import type { Invocation } from "../../invocation.js";
 import { exitCodeOf } from "../allocations/allocation-exec.js";
 
 const LOGIN_TIMEOUT_MS = 30_000;
 
-export async function tryPasswords(invocation: Invocation, login: Login): Promise<TriedPassword> {
-  const { allocationID: id, command, ...change } = login;
-  const request = { id, query: { task: change.task, command: JSON.stringify(command) } };
+export async function tryPasswords(
+  invocation: Invocation,
+  main: ObservedJob | undefined,
+  change: PasswordChange,
+): Promise<TriedPassword> {
+  const login = loginOf(main, change);
+  if (!login) return { ...change, accepted: "unknown" };
+  const request = { id: login.allocationID, query: { task: change.task, command: JSON.stringify(login.command) } };
   // The passwords go to the input, because an agent's log and the list of processes show a command.
   const logIn = (password: string): Promise<number | undefined> =>
     exitCodeOf(invocation, request, `${password}\n`, LOGIN_TIMEOUT_MS);

@@ -3,9 +3,10 @@ import type { ResponseOf } from "@steppe/api";
 import {
   jobsOf,
   type JobToRegister,
-  loginsOf,
   type Observed,
   type ObservedJob,
+  type PasswordChange,
+  passwordsToTry,
   type Translation,
   type TriedPassword,
   type Variable,
@@ -20,7 +21,7 @@ import { chooseImages } from "./images.js";
 import { tryPasswords } from "./logins.js";
 import type { Project } from "./project.js";
 import { findNode, type Node, readableNodes } from "./storage.js";
-import { readPasswordValues, readStorageValues } from "./values.js";
+import { readReleaseValues } from "./values.js";
 
 export const planOf = ({ api }: Invocation, Job: JobToRegister): Promise<ResponseOf<"planJob">> =>
   api.request("planJob", { id: Job.ID, body: { Job, Diff: true } });
@@ -56,13 +57,8 @@ export class Observer {
     const ids = jobsOf(translation).map(({ job }) => job.ID);
     const { nearJobs, jobs } = await observeJobs(invocation, name, ids, this.#jobs);
     this.#jobs = jobs;
-    const current = this.currentVersion(name);
-    const stored = await readStorageValues(invocation, current, this.#values);
-    const passwords = (this.#passwords ??= await this.#tryPasswords(translation, stored));
-    this.#values =
-      passwords.some(({ accepted }) => accepted === "new") || current?.ComposeRelease?.IsPasswordChange
-        ? await readPasswordValues(invocation, translation, jobs, [...stored, ...this.#values])
-        : stored;
+    this.#values = await readReleaseValues(invocation, translation, jobs, this.#values);
+    const passwords = (this.#passwords ??= await this.#try(name, passwordsToTry(translation, jobs, this.#values)));
     const nowMs = systemClock.monotonicMs();
     return {
       nowMs,
@@ -77,10 +73,16 @@ export class Observer {
     };
   }
 
-  async #tryPasswords(translation: Translation, stored: readonly Variable[]): Promise<TriedPassword[]> {
-    const main = this.#jobs.get(translation.name);
-    const logins = main ? loginsOf(translation, main, stored) : [];
-    return Promise.all(logins.map((login) => tryPasswords(this.project.invocation, login)));
+  /** Tries those again that were not known to work before the release, as of a database that did not run. */
+  retryPasswords({ name }: Translation): Promise<TriedPassword[]> {
+    return this.#try(
+      name,
+      this.#passwords?.filter(({ accepted }) => accepted === "old" || accepted === "unknown") ?? [],
+    );
+  }
+
+  #try(project: string, changes: readonly PasswordChange[]): Promise<TriedPassword[]> {
+    return Promise.all(changes.map((change) => tryPasswords(this.project.invocation, this.#jobs.get(project), change)));
   }
 }
 

@@ -1,10 +1,10 @@
 // The release of a Compose file.
-import { NO_NODE, type Wanted } from "@steppe/compose";
+import { NO_NODE, passwordVerdict, type Wanted } from "@steppe/compose";
 
 import type { Invocation } from "../../invocation.js";
 import { readThroughOutage } from "../../outage.js";
 import { awaitOldCopies } from "../../waiting/old-copies.js";
-import { report } from "../../waiting/verdict.js";
+import { EXIT, report } from "../../waiting/verdict.js";
 import { reportUrls } from "../https/domains.js";
 import { chooseImages } from "./images.js";
 import { Observer } from "./observer.js";
@@ -45,6 +45,11 @@ export class Release {
     await readThroughOutage(invocation, () => setBackupMethods(project, translation.storage));
     const { main } = translation;
     if (code !== 0 || !main || invocation.flags.switch("detach")) return code;
+    const verdicts = (await observer.retryPasswords(translation)).flatMap(
+      (one) => passwordVerdict(translation, one) ?? [],
+    );
+    for (const { text } of verdicts) invocation.note(text);
+    if (verdicts.some(({ isFailure }) => isFailure)) return EXIT.failed;
     await mentionMissingBackups(project, translation.storage);
     await readThroughOutage(invocation, () => printPorts(invocation, main.job));
     await reportUrls(invocation, main.job);

@@ -1,5 +1,6 @@
 // The variables of a project's jobs. Each is written once, and stays as long as a version of its job names it.
 import {
+  earlierPasswords,
   jobsOf,
   mayRunDatabase,
   type Observed,
@@ -7,7 +8,6 @@ import {
   type Translation,
   type Variable,
   variablePathsOf,
-  versionBeforePasswords,
 } from "@steppe/compose";
 import { type Job, jobValuesPrefix, type Task, writtenPlaces } from "@steppe/structs";
 
@@ -38,19 +38,22 @@ export async function readStorageValues(
   return job ? readValues(api, job.ID, tasks, known) : [];
 }
 
-/** The variables of all that runs, and of the databases before their new password. `known` is a cache. */
-export async function readPasswordValues(
+/** See `Observed.values`. `known` is a cache. */
+export async function readReleaseValues(
   invocation: Invocation,
   translation: Translation,
   jobs: Observed["jobs"],
   known: readonly Variable[],
 ): Promise<Variable[]> {
-  const cache = [...known, ...jobsOf(translation).flatMap(({ variables }) => variables)];
-  const earlier = versionBeforePasswords(jobs.get(translation.name)?.versions ?? []);
-  let values = await readStorageValues(invocation, earlier, cache);
+  const versions = jobs.get(translation.name)?.versions ?? [];
+  const own = jobsOf(translation).flatMap(({ variables }) => variables);
+  let values = await readStorageValues(invocation, versions[0], known);
+  for (const version of versions.slice(1))
+    values = values.concat(await readStorageValues(invocation, version, [...known, ...values, ...own]));
+  if (earlierPasswords(translation, versions, values).length === 0) return values;
   for (const id of [translation.name, ...translation.schedules.map(({ job }) => job.ID)]) {
     const tasks = jobs.get(id)?.versions[0]?.TaskGroups.flatMap(({ Tasks }) => Tasks) ?? [];
-    values = values.concat(await readValues(invocation.api, id, tasks, cache));
+    values = values.concat(await readValues(invocation.api, id, tasks, [...known, ...values, ...own]));
   }
   return values;
 }
