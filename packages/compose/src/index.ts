@@ -63,5 +63,6 @@ export {
   type Storage,
   translateProject,
   type Translation,
+  wholeOf,
 } from "./translation/translate.js";
 export { type Variable, variablePathsOf } from "./translation/values.js";

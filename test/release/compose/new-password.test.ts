@@ -157,6 +157,12 @@ unlessMissing(missing).describe("a release that changes the password of a databa
     expect(await logins()).toEqual(["1", "1", "1"]);
   }, 400_000);
 
+  test("gives it also to the services that the command does not name", async () => {
+    change("partial");
+    expect(await run("compose up db", "partial", "2")).toMatchObject({ code: 0 });
+    expect(await logins()).toEqual(["1", "1", "1"]);
+  });
+
   test("fails afterwards if the database did not run before, and lacks it", async () => {
     expect(await machine.steppe("compose down")).toMatchObject({ code: 0 });
     expect(await run("compose up", "fifth", "1")).toMatchObject({

@@ -3,6 +3,7 @@
 import { watchedPartMs } from "@steppe/shared";
 import { canonicalizeJob, decodeJob } from "@steppe/structs";
 
+import { wholeOf } from "../translation/translate.js";
 import type { Decision, DryRun, JobToRegister, Memory, Note, Observed, Response, Step, Wanted } from "./model.js";
 import { awaitEarlierRuns, runOnce } from "./one-shots.js";
 import { givePasswords, warnOfRejectedPasswords } from "./password-release.js";
@@ -27,7 +28,9 @@ const purgeRemovedJobs: Stage = (situation) => {
   return undefined;
 };
 
-function stagesOf({ translation: { main, oneShots, schedules }, options }: Wanted): Stage[] {
+function stagesOf({ translation, options }: Wanted): Stage[] {
+  const { main, oneShots, schedules } = translation;
+  const passwords = [releasePasswords, ...wholeOf(translation).schedules.map(givePasswords)];
   const first =
     options.rollbackTo === undefined
       ? [checkFile, checkWithServers, announceRemovals, warnOfRejectedPasswords, prepareStorage]
@@ -37,7 +40,7 @@ function stagesOf({ translation: { main, oneShots, schedules }, options }: Wante
   return [
     ...first,
     awaitEarlierRuns,
-    ...(main && options.rollbackTo === undefined ? [releasePasswords, ...schedules.map(givePasswords)] : []),
+    ...(main && options.rollbackTo === undefined ? passwords : []),
     ...(main ? [shareVolumes] : []),
     ...earlier.flatMap((oneShot) => [releaseNeeds(oneShot), runOnce(oneShot, true)]),
     handOverDomains,

@@ -5,7 +5,7 @@ import { deepEqual, deploymentActive, findGroup, type Job, type TaskGroup } from
 
 import { digest } from "../translation/context.js";
 import { REVISION_META } from "../translation/revision.js";
-import { jobsOf, type ProjectJob, type Translation } from "../translation/translate.js";
+import { jobsOf, type ProjectJob, type Translation, wholeOf } from "../translation/translate.js";
 import type { Variable } from "../translation/values.js";
 import { deploymentOf } from "./copies.js";
 import { areSameGroups, groupsOf, isSameGroup } from "./groups.js";
@@ -26,7 +26,10 @@ export interface PasswordRelease {
 }
 
 function comparisonOf({ observed, wanted, running }: Situation): PasswordComparison {
-  const values = [...(observed.values ?? []), ...jobsOf(wanted.translation).flatMap(({ variables }) => variables)];
+  const values = [
+    ...(observed.values ?? []),
+    ...jobsOf(wholeOf(wanted.translation)).flatMap(({ variables }) => variables),
+  ];
   // A run that continues the release of a password can meet the database in its restart.
   const isReleased = (change: PasswordChange): boolean =>
     running?.ComposeRelease?.IsPasswordChange === true && hasNewPassword(running, change, values);
@@ -42,10 +45,12 @@ export function passwordReleaseOf(situation: Situation): PasswordRelease | undef
   if (!running) return undefined;
   const comparison = comparisonOf(situation);
   if (comparison.changes.length === 0) return interruptedRelease(situation, running);
-  const { groups, variables } = withNewPasswords(running.TaskGroups, situation.groups, comparison);
+  // The services that a run does not name need it too, because their database restarts.
+  const { main: file, schedules: written } = wholeOf(wanted.translation);
+  const { groups, variables } = withNewPasswords(running.TaskGroups, file ? groupsOf(file.job) : [], comparison);
   const released = groups.filter((group) => !isSameGroup(group, findGroup(running, group.Name)));
   if (released.length === 0) return interruptedRelease(situation, running);
-  const revisions = wanted.translation.schedules
+  const revisions = written
     .flatMap((schedule) => scheduleWithPasswords(situation, schedule, comparison) ?? [])
     .map(({ job }) => [job.ID, job.Meta[REVISION_META] ?? ""] as const);
   const schedules = { ...releaseOf(main.versions, running)?.Schedules, ...Object.fromEntries(revisions) };

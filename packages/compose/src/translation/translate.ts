@@ -105,6 +105,8 @@ export function translateProject(loaded: LoadedProject, directory: string, targe
   };
 }
 
+export const wholeOf = (translation: Translation): Translation => translation.whole ?? translation;
+
 /** All jobs, in the order in which a release runs them. */
 export const jobsOf = ({ main, oneShots, schedules }: Translation): ProjectJob[] => [
   ...oneShots.filter(({ isBeforeRelease }) => isBeforeRelease),

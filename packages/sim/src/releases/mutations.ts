@@ -57,7 +57,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   {
     name: "a revert gives the services a password that the database has dropped",
     file: `${RELEASE}/next-step.ts`,
-    before: "[releasePasswords, ...schedules.map(givePasswords)]",
+    before: "[releasePasswords, ...wholeOf(translation).schedules.map(givePasswords)]",
     after: "[]",
   },
   {

@@ -10,6 +10,7 @@ import {
   type Translation,
   type TriedPassword,
   type Variable,
+  wholeOf,
 } from "@steppe/compose";
 import { systemClock } from "@steppe/shared";
 import type { Job } from "@steppe/structs";
@@ -54,7 +55,7 @@ export class Observer {
     const { name } = translation;
     const dataUsers = (this.#dataUsers ??= await readDataUsers(this.project, translation));
     const { invocation, state, volumes } = this.project;
-    const ids = jobsOf(translation).map(({ job }) => job.ID);
+    const ids = [...jobsOf(translation), ...wholeOf(translation).schedules].map(({ job }) => job.ID);
     const { nearJobs, jobs } = await observeJobs(invocation, name, ids, this.#jobs);
     this.#jobs = jobs;
     this.#values = await readReleaseValues(invocation, translation, jobs, this.#values);

@@ -8,6 +8,7 @@ import {
   type Translation,
   type Variable,
   variablePathsOf,
+  wholeOf,
 } from "@steppe/compose";
 import { type Job, jobValuesPrefix, type Task, writtenPlaces } from "@steppe/structs";
 
@@ -51,7 +52,7 @@ export async function readReleaseValues(
   for (const version of versions.slice(1))
     values = values.concat(await readStorageValues(invocation, version, [...known, ...values, ...own]));
   if (earlierPasswords(translation, versions, values).length === 0) return values;
-  for (const id of [translation.name, ...translation.schedules.map(({ job }) => job.ID)]) {
+  for (const id of [translation.name, ...wholeOf(translation).schedules.map(({ job }) => job.ID)]) {
     const tasks = jobs.get(id)?.versions[0]?.TaskGroups.flatMap(({ Tasks }) => Tasks) ?? [];
     values = values.concat(await readValues(invocation.api, id, tasks, [...known, ...values, ...own]));
   }
