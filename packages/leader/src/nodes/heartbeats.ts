@@ -4,6 +4,7 @@ import { inBackground, MonotonicDeadline } from "@steppe/shared";
 import type { Change, ReadView } from "@steppe/state";
 import {
   disconnectPolicy,
+  GIVE_UP_MIN_MS,
   isShuttingDown,
   isSilentNode,
   isUnreachableNode,
@@ -56,6 +57,8 @@ interface Timeline {
   downAtMs: number;
   /** A failed probe brings `downAtMs` forward, but not before this. */
   readonly earliestDownAtMs: number;
+  /** When its next heartbeat is due at the latest. The node counts the deadline of its tasks from then. */
+  readonly dueAtMs: number;
   /** The node was down before a restore, so no partition explains its silence. */
   readonly isKnownDown?: true;
 }
@@ -130,7 +133,7 @@ export class Heartbeats implements LeaderLoop {
     const ttlMs = heartbeatTTLMs(config.settings, this.size, intervalMs !== undefined, random.next());
     const probeAtMs = nowMs + 2 * (intervalMs ?? Infinity);
     const steps = this.#stepsBefore(nowMs + ttlMs + config.settings.heartbeat_grace, ttlMs);
-    this.#follow(nodeID, { ...steps, probeAtMs, earliestDownAtMs: nowMs });
+    this.#follow(nodeID, { ...steps, probeAtMs, earliestDownAtMs: nowMs, dueAtMs: nowMs + (intervalMs ?? ttlMs / 2) });
     if (isSilentNode(node) !== isShuttingDown(node)) this.#deadlines.set(nodeID, 0);
     return ttlMs;
   }
@@ -186,17 +189,18 @@ export class Heartbeats implements LeaderLoop {
     const earliestDownAtMs = nowMs + Math.max(failoverTTLMs ?? failoverMs(nodes), fleetTTLMs(config.settings, nodes));
     const usualMs = failoverTTLMs === undefined ? Math.max(ttlMs + graceMs, FIRST_WAIT_MIN_MS) : 0;
     const steps = this.#stepsBefore(Math.max(earliestDownAtMs, nowMs + usualMs), ttlMs);
+    const limits = { earliestDownAtMs, dueAtMs: nowMs + (intervalMs ?? ttlMs / 2) };
     if (isSilentNode(node) && !isShuttingDown(node)) {
       // The time runs on from the earlier leader's mark. A node without an interval needs its TTL to report.
       const grace = new MonotonicDeadline(clock, (node.SilentSince ?? 0) * 1000 + graceMs, graceMs);
       const downAtMs = Math.max(earliestDownAtMs, nowMs + Math.max(grace.remainingMs, intervalMs ? 0 : ttlMs));
-      return { probeAtMs: Infinity, lateAtMs: nowMs, silentAtMs: nowMs, downAtMs, earliestDownAtMs };
+      return { probeAtMs: Infinity, lateAtMs: nowMs, silentAtMs: nowMs, downAtMs, ...limits };
     }
-    if (intervalMs === undefined) return { ...steps, probeAtMs: Infinity, earliestDownAtMs };
+    if (intervalMs === undefined) return { ...steps, probeAtMs: Infinity, ...limits };
     // The machine of the last leader has been silent since before the election, and gossip knows since when.
     const seenMs = machines?.serverSeenMs(node);
     const probeAtMs = seenMs === undefined ? nowMs + failoverMs(nodes) : seenMs + 2 * intervalMs;
-    return { ...steps, probeAtMs, earliestDownAtMs };
+    return { ...steps, probeAtMs, ...limits };
   }
 
   /** Hosts of the Controller API send their reports to that API, and have separate deadlines. */
@@ -225,7 +229,8 @@ export class Heartbeats implements LeaderLoop {
       const [node, timeline, nowMs] = [state.get("nodes", nodeID), this.#timelines.get(nodeID), clock.monotonicMs()];
       if (!node || !timeline || isUnreachableNode(node)) return this.#forget(nodeID);
       const [isSilent, isOverdue] = [nowMs >= timeline.silentAtMs || isShuttingDown(node), nowMs >= timeline.downAtMs];
-      if (isOverdue && !this.#awaitsEndOfPartition(node, timeline)) return await this.#markDown(node);
+      if (isOverdue && !this.#awaitsEndOfPartition(node, timeline) && !this.#awaitsClientStops(node, timeline))
+        return await this.#markDown(node);
       if (isSilent !== isSilentNode(node) && this.#canMarkSilent(node)) await this.#markSilent(node, isSilent);
       else if (isOverdue) return this.#deadlines.set(nodeID, RECHECK_MS);
       else {
@@ -239,6 +244,15 @@ export class Heartbeats implements LeaderLoop {
     if (isKnownDown || this.#options.machines?.hasLeftRaft?.(node)) return false;
     const limitMs = this.#options.failoverTTLMs ?? PARTITION_WAIT_MAX_MS;
     return this.#context.clock.monotonicMs() < downAtMs + limitMs && this.suspectsPartition();
+  }
+
+  /** The wait of a replacement begins when the node is down, and relies on the time before that. */
+  #awaitsClientStops(node: Node, { dueAtMs, isKnownDown }: Timeline): boolean {
+    const { clock, state } = this.#context;
+    if (isKnownDown || clock.monotonicMs() >= dueAtMs + GIVE_UP_MIN_MS) return false;
+    return state
+      .byIndex("allocations", "byNode", node.ID)
+      .some((alloc) => !clientTerminal(alloc) && Boolean(disconnectPolicy(alloc).stopAfterMs));
   }
 
   async #probe(node: Node, timeline: Timeline): Promise<void> {

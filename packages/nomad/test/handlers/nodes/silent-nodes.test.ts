@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, test } from "@jest/globals";
 import { NETWORK_KEYS, NODE_FEATURES, SHUTDOWN_ATTRIBUTE, SILENT_NODES_LOG_VERSION } from "@steppe/structs";
 
+import { uuid } from "../fixture.js";
 import { A, B, BeatingCluster, C, jobOf, pinnedTo } from "./beating-cluster.js";
 
 let cluster: BeatingCluster;
@@ -86,6 +87,19 @@ describe("the time until a node is given up", () => {
     await start({ settings: { heartbeat_grace: "1m" } });
     cluster.cutOff(A);
     expect(await timesOf(A)).toEqual([3, 63]);
+  });
+
+  test.each([
+    ["heartbeat_grace", false],
+    ["failover_heartbeat_ttl", true],
+  ])("leaves time for stop_on_client_after, however short %s is", async (setting, isElected) => {
+    await start({ settings: { [setting]: "1s" }, nodes: [A, B, C, uuid("d")] });
+    await cluster.run(jobOf("alone", { Disconnect: { StopOnClientAfter: 5e9 } }, pinnedTo(A)));
+    cluster.cutOff(A, B);
+    if (isElected) cluster.elect();
+    const other = await cluster.secondsUntil(B, "down");
+    expect(other).toBeLessThan(6);
+    expect(other + (await cluster.secondsUntil(A, "down"))).toBe(13);
   });
 
   test("follows the operator's failover_heartbeat_ttl", async () => {

@@ -21,7 +21,12 @@ export interface DisconnectPolicy {
 
 const NO_POLICY: DisconnectPolicy = { lostAfterMs: 0, stopAfterMs: undefined, replace: true, reconcile: "best_score" };
 
-/** The servers give a node up at least so long after its last contact, with the default `heartbeat_grace`. */
+/**
+ * The servers give up a node with a `stop_on_client_after` group no sooner than this after its heartbeat was due. The
+ * default settings take longer anyway, so it also holds for servers of 0.3.0 that have them.
+ */
+export const GIVE_UP_MIN_MS = 12_000;
+/** The part of that time which a copy may use to exit. The replacement of a slower copy waits for the excess. */
 const HEAD_START_MS = 8000;
 
 /** The longest that a copy takes to exit. Tasks can stop one after the other: the leader, the others, the sidecars. */
