@@ -27,6 +27,7 @@ const READ = {
 };
 const STARTED = [
   "@steppe/client/name-server",
+  "@steppe/client/watchdog",
   "@steppe/hcl/parse-worker",
   "@steppe/job",
   "@steppe/sidecar/process",

@@ -48,6 +48,7 @@ import { HostStatistics } from "./usage/host-statistics.js";
 import { UsageHistory } from "./usage/usage-history.js";
 import { UsageSampler } from "./usage/usage-sampler.js";
 import { HostVolumes, type HostVolumesOptions } from "./volumes/host-volumes.js";
+import { NodeWatchdog } from "./watchdog/node-watchdog.js";
 
 /** How long a `pre_stop` command or a shutdown waits for servers that cannot be reached. */
 const DEREGISTRATION_WAIT_MS = 5000;
@@ -84,6 +85,7 @@ interface Parts extends Connection, ReturnType<typeof createMonitors> {
   node: LiveNode;
   store: StateStore;
   records: TaskRecords;
+  watchdog: NodeWatchdog;
   rotator: LogRotator;
   watch: AssignmentWatch;
   consul: ExternalConsul | undefined;
@@ -149,13 +151,14 @@ class NodeAgent implements Client {
     parts.rotator.start();
     // Restore before contacting a server, because the allocations that it assigns may be running already.
     await parts.allocations.restore(parts.store.entries());
+    // No `await` may come between: a task that the watchdog has stopped would be taken for crashed or finished.
+    parts.contact.start();
     parts.consul?.start(parts.node, () => parts.registration.renew());
     await parts.disk.start();
     parts.registration.start();
     parts.drivers.start();
     parts.addresses.start();
     parts.attributes.start();
-    parts.contact.start();
     parts.history.start();
     parts.firewall.start();
     if (!this.#options.devMode) this.#cgroups.start(this.#options.clock);
@@ -327,7 +330,7 @@ class NodeAgent implements Client {
     const watch = followServers({ ...this.#options, ...contact, nodeId: identity.nodeId, allocations });
     const shared = { backups, config, allocations, hooks, node };
     const http = makeNodeApi({ ...nodeContext, ...shared, ...contact, ...state, metadata, proof, volumes });
-    const monitors = createMonitors({ ...nodeContext, ...shared, registration, dataDir });
+    const monitors = createMonitors({ ...nodeContext, ...shared, ...state, registration, dataDir });
     return { ...contact, ...state, ...logs, identity, node, consul, hooks, watch, allocations, ...http, ...monitors };
   }
 
@@ -379,6 +382,7 @@ class NodeAgent implements Client {
       parts.consul?.stop(FINAL_FLUSH_MS),
     ]);
     await Promise.all([registration.stop(), queue.stop(), services.stop()]);
+    await parts.watchdog.close();
     rotator.stop();
     await allocations.close();
     // A full disk must not keep the agent from stopping. The next agent finds the tasks through their supervisors.
@@ -439,7 +443,9 @@ async function openState(config: ClientConfig, clientDirectory: string, clock: C
   const memory = new MemoryDirectories(inMemory ? undefined : "client.secrets_in_memory is false");
   const records = await TaskRecords.open({ directory: path.join(clientDirectory, "secrets"), memory, logger });
   const deletedLogs = await DeletedLogs.open(path.join(clientDirectory, "deleted-logs.json"));
-  return { proof, memory, records, deletedLogs, store: await StateStore.open(directory, logger) };
+  const store = await StateStore.open(directory, logger);
+  const watchdog = await NodeWatchdog.open(path.join(clientDirectory, "watchdog"), clock, logger);
+  return { proof, memory, records, deletedLogs, store, watchdog };
 }
 
 interface NodeApiParts extends Omit<

@@ -10,6 +10,7 @@ export {
   type TaskDirectories,
   type TaskGpus,
   type TaskHandle,
+  type TaskLocation,
   type TaskMount,
   type TaskNetwork,
   type TaskStorage,

@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
@@ -58,4 +58,35 @@ test("a node with a full disk keeps exit codes, refuses new work, recovers, and 
   server.assign(last);
   await server.status(last.ID, "failed");
   await expect(client.stop({ leaveTasksRunning: false })).resolves.toBeUndefined();
+});
+
+test("stop_on_client_after stops nothing on a full disk, also across a restart, and still stops without an agent", async () => {
+  directory = mkdtempSync(join(tmpdir(), "steppe-full-"));
+  const [dataDir, seconds, stopped] = ["data", "seconds", "stopped"].map((name) => join(directory, name));
+  disk = mountSmallDisk(dataDir, 16);
+  const server = await startServer();
+  server.ttlMs = 1000;
+  const first = await startClient(() => [server.address], dataDir);
+  const script = `trap 'touch ${stopped}; exit 0' INT; while :; do sleep 1 & wait $!; echo >>${seconds}; done`;
+  const group = { Disconnect: { StopOnClientAfter: 3e9 } as never };
+  const work = allocation([shellTask(script, { KillTimeout: 8e9 })], { group });
+  server.assign(work);
+  await server.status(work.ID, "running");
+  const heartbeatFile = join(dataDir, "client/watchdog/heartbeat.json");
+  await until(() => existsSync(heartbeatFile) && existsSync(seconds), "the watchdog");
+
+  // Without its page the file cannot be written, as on a file system that copies on write.
+  rmSync(heartbeatFile);
+  disk?.fill();
+  await first.stop({ leaveTasksRunning: true });
+  const second = await startClient(() => [server.address], dataDir);
+  await until(() => existsSync(stopped) || readFileSync(seconds).length > 9, "the deadline to pass");
+  expect(existsSync(stopped)).toBe(false);
+
+  await second.stop({ leaveTasksRunning: true });
+  disk?.fill();
+  await until(() => existsSync(stopped), "the stop");
+  await startClient(() => [server.address], dataDir);
+  const { TaskStates } = await server.status(work.ID, "complete");
+  expect(TaskStates?.["t"]?.Events?.slice(-3).map(({ Type }) => Type)).toEqual(["Killing", "Terminated", "Killed"]);
 });

@@ -71,6 +71,11 @@ export class Engines {
       await until(() => new Engine(this.endpoint(name)).version(), `an answer of ${name}`);
   }
 
+  /** Makes Docker hang, or continue. Its containers are not affected. */
+  signalDocker(signal: "SIGSTOP" | "SIGCONT"): void {
+    this.#processes.find(({ spawnfile }) => spawnfile === "dockerd")?.kill(signal);
+  }
+
   async stop(): Promise<void> {
     const image = encodeURIComponent(this.#image);
     await new Engine(this.endpoint("podman"))

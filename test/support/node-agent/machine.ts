@@ -8,6 +8,7 @@ import { until } from "../until.js";
 import { Processes } from "../processes/processes.js";
 
 const BOOT_ID = new URL("boot-id.mjs", import.meta.url).href;
+const WALL_CLOCK = new URL("wall-clock.mjs", import.meta.url).href;
 
 /** Writes `block("restart", { attempts: 0 })` as HCL. */
 export const block = (name: string, fields: object, inner = ""): string =>
@@ -31,16 +32,25 @@ export class Machine {
 
   private constructor(readonly cluster: Processes) {}
 
-  /** `program`: in place of the node's first agent. `config`: for the node, beside its `client` block. */
-  static async start(client: object = {}, program?: string, config: object = {}): Promise<Machine> {
+  /**
+   * `program`: in place of the node's first agent. `config`: for the node, beside its `client` block. `server`: the
+   * server's block. The cluster also has a node `spare`, which is not started.
+   */
+  static async start(
+    client: object = {},
+    program?: string,
+    config: object = {},
+    server: object = { heartbeat_grace: "1h" },
+  ): Promise<Machine> {
     const options = { "driver.raw_exec.enable": "true", "driver.allowlist": "raw_exec" };
     const plan = [
       { name: "server", region: "global", role: "server" },
       { name: "node", region: "global", role: "client", config },
+      { name: "spare", region: "global", role: "client" },
     ] as const;
     const machine = new Machine(
       await Processes.layOut(plan, {
-        server: { heartbeat_grace: "1h" },
+        server,
         client: { network_interface: "lo", cpu_total_compute: 10_000, options, ...client },
       }),
     );
@@ -54,9 +64,11 @@ export class Machine {
     return this.cluster.agent("node").dataDir;
   }
 
-  startAgent(program?: string): void {
-    const env = { TEST_BOOT_ID: `boot ${this.#boots}` };
-    this.cluster.start("node", { preload: [BOOT_ID], env, ...(program && { program }) });
+  /** `aheadMs`: by how much the agent's wall clock is ahead. */
+  startAgent(program?: string, { aheadMs = 0 } = {}): void {
+    const env = { TEST_BOOT_ID: `boot ${this.#boots}`, TEST_AHEAD_MS: String(aheadMs) };
+    const preload = aheadMs === 0 ? [BOOT_ID] : [BOOT_ID, WALL_CLOCK];
+    this.cluster.start("node", { preload, env, ...(program && { program }) });
   }
 
   /** Changes the node's `client` block for its next agent. */
@@ -68,9 +80,15 @@ export class Machine {
   /** Kills the agent and the tasks, and takes away what was in memory. The next agent has another boot ID. */
   async powerOff(): Promise<void> {
     await this.cluster.kill("node", "SIGKILL");
+    this.killWatchdog();
     await this.killTasks();
     unmountSecretsIn(this.dataDir);
     this.#boots++;
+  }
+
+  /** Returns how many there were. */
+  killWatchdog(): number {
+    return killProcessesOf(join(this.dataDir, "client/watchdog"));
   }
 
   /** Each supervisor is killed first, so that it cannot record its task's exit. */
@@ -81,10 +99,10 @@ export class Machine {
   }
 
   /** Starts the agent while no server runs, and waits until it has recovered its tasks and found that out. */
-  async startAgentAlone(): Promise<void> {
+  async startAgentAlone({ aheadMs = 0 } = {}): Promise<void> {
     await this.cluster.kill("server", "SIGTERM");
     const logged = this.cluster.log("node").length;
-    this.startAgent();
+    this.startAgent(undefined, { aheadMs });
     await until(() => this.cluster.log("node").slice(logged).includes("cannot reach the servers"), "the agent's start");
   }
 

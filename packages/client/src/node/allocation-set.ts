@@ -55,6 +55,8 @@ export class AllocationSet {
   /** New allocations wait for this: the servers may assign one again whose record was lost. */
   #swept: Promise<unknown> | undefined;
   #closed = false;
+  /** Called after each change of an allocation's state. */
+  onChange: ((runner: AllocationRunner) => void) | undefined;
 
   constructor(options: {
     context: Omit<RunnerContext, "onChange" | "runnerOf" | "runners">;
@@ -306,6 +308,7 @@ export class AllocationSet {
     // The servers wait only for the end of a first start, and of a stop that they have ordered.
     const isProgress = !runner.terminal && (!runner.started || serverTerminal(runner.allocation));
     this.#report(runner, isProgress ? "addProgress" : "add");
+    this.onChange?.(runner);
     this.#saveSoon();
   }
 

@@ -1,16 +1,32 @@
-import { BACKGROUND, type Clock, inBackground, type Logger, type Timer } from "@steppe/shared";
+import { BACKGROUND, type Clock, inBackground, type Logger, NS_PER_MS, type Timer } from "@steppe/shared";
+import type { ClientStopTimes } from "@steppe/structs";
 
 import type { AllocationRunner } from "../runners/allocation-runner.js";
+import type { Registration } from "../servers/registration.js";
+import { deadlineIn } from "../tasks/deadline.js";
 import * as events from "../tasks/task-events.js";
+import type { TaskStop } from "../watchdog/messages.js";
+import type { Watchdog } from "../watchdog/watchdog.js";
+import type { AllocationSet } from "./allocation-set.js";
+import { type KillRules, watchedTasksOf } from "./watched-tasks.js";
 
 const INTERVAL_MS = 1_000;
 /** After so long, the log explains why tasks do not start. */
 const EXPLAIN_AFTER_MS = 5_000;
+/** A longer time between two checks shows that the agent has stood still. */
+const PAUSE_MIN_MS = 2 * INTERVAL_MS;
+/** How long an agent that has started or stood still tries to reach a server, as far as the deadline allows. */
+const FIRST_CONTACT_MS = 2_000;
+/** The same for an allocation of which nothing runs, as after a boot, when the network can be late. */
+const FIRST_CONTACT_IDLE_MS = 10_000;
 
-export interface DisconnectGuardOptions {
-  readonly allocations: () => Iterable<AllocationRunner>;
-  /** The time since a server last responded. Undefined before the first response. */
-  readonly silentMs: () => number | undefined;
+const UNREACHABLE = "the servers have been unreachable for too long: stopping an allocation, as its job specifies";
+const BY_WATCHDOG = "this node has sent no heartbeat for too long: its watchdog has stopped an allocation";
+
+export interface DisconnectGuardOptions extends KillRules {
+  readonly allocations: Pick<AllocationSet, "get" | "values" | "onChange">;
+  readonly registration: Pick<Registration, "lastContactMs" | "heartbeatDueMs" | "listen">;
+  readonly watchdog: Watchdog;
   /** The node's `start_without_servers_after`. */
   readonly startAfterMs?: number | undefined;
   readonly clock: Clock;
@@ -19,52 +35,121 @@ export interface DisconnectGuardOptions {
 
 /**
  * Enforces `disconnect.stop_on_client_after`: stops such an allocation when no server has responded for that long,
- * because the servers replace it and two copies would do harm. If no server has responded yet, the time counts from the
- * agent's start. Also enforces `start_without_servers_after` for all other allocations.
+ * because the servers replace it and two copies would do harm. The watchdog does that if this agent cannot. Also
+ * enforces `start_without_servers_after` for all other allocations, which counts from the agent's start.
  */
 export class DisconnectGuard {
   readonly #options: DisconnectGuardOptions;
-  readonly #startedMs: number;
-  readonly #stopped = new Set<string>();
+  readonly #stopped = new WeakSet<AllocationRunner>();
+  #startedMs = 0;
+  #checkedMs = 0;
+  /** When the agent started, or continued after a pause. Undefined once a server has responded since. */
+  #resumedMs: number | undefined;
   #timer: Timer | undefined;
+  #isRenewalQueued = false;
   #hasExplained = false;
 
   constructor(options: DisconnectGuardOptions) {
     this.#options = options;
-    this.#startedMs = options.clock.monotonicMs();
   }
 
+  /** Call this as soon as the allocations are restored, before their runners have learned of any exit. */
   start(): void {
-    this.#timer = this.#options.clock.every(INTERVAL_MS, () => this.check(), BACKGROUND);
+    const { allocations, registration, watchdog, clock } = this.#options;
+    this.#startedMs = this.#checkedMs = this.#resumedMs = clock.monotonicMs();
+    watchdog.onStops((stops) => this.#recordStops(stops));
+    allocations.onChange = (runner) => runner.stopTimes && this.#renewSoon();
+    registration.listen({
+      onContact: () => {
+        this.#resumedMs = undefined;
+        this.#renew();
+      },
+    });
+    this.#timer = clock.every(INTERVAL_MS, () => this.#check(), BACKGROUND);
+    this.#check();
   }
 
+  /** The watchdog still gets its renewals while the agent shuts down. */
   stop(): void {
     this.#timer?.clear();
   }
 
-  check(): void {
-    const { allocations, silentMs, startAfterMs = Infinity, clock, logger } = this.#options;
-    const silence = silentMs() ?? clock.monotonicMs() - this.#startedMs;
-    if (silence < INTERVAL_MS) return this.#stopped.clear();
-    for (const runner of allocations()) {
-      const limitMs = runner.stopAfterDisconnectMs;
-      if (limitMs === undefined && silence >= startAfterMs && runner.awaitsServers) {
+  /** An agent of 0.3.0 has left no time. */
+  get #dueMs(): number {
+    const { registration, watchdog } = this.#options;
+    return registration.heartbeatDueMs ?? watchdog.earlierDueMs ?? this.#startedMs;
+  }
+
+  #check(): void {
+    const { allocations, registration, startAfterMs = Infinity, clock, logger } = this.#options;
+    const nowMs = clock.monotonicMs();
+    if (nowMs - this.#checkedMs > PAUSE_MIN_MS) this.#resumedMs ??= nowMs;
+    this.#checkedMs = nowMs;
+    const silentMs = registration.lastContactMs ?? nowMs - this.#startedMs;
+    for (const runner of allocations.values()) {
+      const times = runner.stopTimes;
+      if (times && !runner.terminal && this.#isOverdue(runner, times, silentMs)) this.#stop(runner, UNREACHABLE);
+      if (silentMs < INTERVAL_MS) continue;
+      if (!times && silentMs >= startAfterMs && runner.awaitsServers) {
         runner.emit(events.startingWithoutServers());
         runner.confirm();
       }
-      if (runner.awaitsServers && silence >= EXPLAIN_AFTER_MS && !this.#hasExplained) {
+      if (runner.awaitsServers && silentMs >= EXPLAIN_AFTER_MS && !this.#hasExplained) {
         this.#hasExplained = true;
         logger.warn(
           "tasks wait for a server to confirm them: see client.start_without_servers_after in docs/operating/nodes.md",
         );
       }
-      if (limitMs === undefined || silence < limitMs || runner.terminal || this.#stopped.has(runner.id)) continue;
-      this.#stopped.add(runner.id);
-      logger.warn("the servers have been unreachable for too long: stopping an allocation, as its job specifies", {
-        allocation: runner.id,
-        silentMs: Math.round(silence),
-      });
-      inBackground(runner.stop());
     }
+    this.#renew();
+  }
+
+  /** The time in which no agent has tried does not show that the servers are unreachable, so the stop is then late. */
+  #isOverdue(runner: AllocationRunner, times: ClientStopTimes, silentMs: number): boolean {
+    if (this.#resumedMs === undefined) return silentMs >= Math.max(times.limitMs, INTERVAL_MS);
+    const nowMs = this.#options.clock.monotonicMs();
+    const [lateMs, triedMs] = [nowMs - this.#dueMs, nowMs - this.#resumedMs];
+    if (lateMs < times.lastStartMs) return false;
+    const mayRun = [...runner.tasks.values()].some((task) => task.running || (task.recovering && !task.stored.lost));
+    if (runner.awaitsServers && !mayRun) return triedMs >= FIRST_CONTACT_IDLE_MS;
+    return triedMs >= FIRST_CONTACT_MS || lateMs >= times.killAfterMs;
+  }
+
+  #stop(runner: AllocationRunner, message: string): void {
+    const { clock, logger } = this.#options;
+    if (this.#stopped.has(runner)) return;
+    this.#stopped.add(runner);
+    logger.warn(message, {
+      allocation: runner.id,
+      heartbeatLateMs: Math.round(clock.monotonicMs() - this.#dueMs),
+    });
+    inBackground(runner.stop());
+  }
+
+  #recordStops(stops: readonly TaskStop[]): void {
+    const { allocations, clock } = this.#options;
+    for (const { allocationId, task, killTimeoutMs, killAtMs } of stops) {
+      const runner = allocations.get(allocationId);
+      if (!runner || runner.terminal) continue;
+      // A time of an earlier boot can be anything.
+      const leftMs = Math.max(0, Math.min(killTimeoutMs, killAtMs - clock.monotonicMs()));
+      runner.tasks.get(task)?.recordKill(events.killing(killTimeoutMs * NS_PER_MS), deadlineIn(clock, leftMs));
+      this.#stop(runner, BY_WATCHDOG);
+    }
+  }
+
+  #renewSoon(): void {
+    if (this.#isRenewalQueued) return;
+    this.#isRenewalQueued = true;
+    this.#options.clock.immediate(() => {
+      this.#isRenewalQueued = false;
+      this.#renew();
+    });
+  }
+
+  #renew(): void {
+    const { allocations, watchdog } = this.#options;
+    const tasks = [...allocations.values()].flatMap((runner) => watchedTasksOf(runner, this.#options));
+    watchdog.watch(this.#dueMs, tasks);
   }
 }

@@ -12,6 +12,7 @@ import type { RunnerContext } from "../runners/allocation-runner.js";
 import type { Registration } from "../servers/registration.js";
 import { readState, writeState } from "../state/state-file.js";
 import type { StateStore } from "../state/state-store.js";
+import type { Watchdog } from "../watchdog/watchdog.js";
 import { AddressWatch } from "./address-watch.js";
 import type { AllocationSet } from "./allocation-set.js";
 import { DisconnectGuard } from "./disconnect-guard.js";
@@ -24,6 +25,7 @@ export function createMonitors(options: {
   config: ClientConfig;
   allocations: AllocationSet;
   registration: Registration;
+  watchdog: Watchdog;
   dataDir: string;
   clientDirectory: string;
   allocationsDirectory: string;
@@ -43,15 +45,13 @@ export function createMonitors(options: {
   attributes: HookAttributes;
   firewall: FirewallWatch;
 } {
-  const { config, allocations, registration, node, changeNode, clock, logger } = options;
+  const { config, allocations, node, changeNode, clock, logger } = options;
   const settings = CLIENT.settle(config);
   const disk = new DiskMonitor({ ...options, settings });
   const contact = new DisconnectGuard({
-    allocations: () => allocations.values(),
-    silentMs: () => registration.lastContactMs,
+    ...options,
     startAfterMs: settings.start_without_servers_after,
-    clock,
-    logger,
+    maxKillTimeoutMs: settings.max_kill_timeout,
   });
   const drivers = new DriverWatch({ ...options, node: () => node.row, onChange: changeNode });
   const addresses = new AddressWatch({

@@ -1,10 +1,12 @@
-import { errorMessage, inBackground, must, nowNs, NS_PER_MS } from "@steppe/shared";
+import { errorMessage, inBackground, must, nowNs } from "@steppe/shared";
 import {
   type Allocation,
   AllocClientStatus,
   type AllocClientUpdate,
   type AllocNetworkStatus,
   type AssignedWait,
+  type ClientStopTimes,
+  clientStopTimes,
   clientTerminal,
   findGroup,
   keepsDisk,
@@ -186,9 +188,8 @@ export class AllocationRunner implements AllocationContext {
   }
 
   /** How long the allocation may run without contact to a server. Undefined means forever. */
-  get stopAfterDisconnectMs(): number | undefined {
-    const ns = this.#group?.Disconnect?.StopOnClientAfter ?? this.#group?.StopAfterClientDisconnect;
-    return ns === undefined || ns === null || ns <= 0 ? undefined : ns / NS_PER_MS;
+  get stopTimes(): ClientStopTimes | undefined {
+    return clientStopTimes(this.#group);
   }
 
   /** Call once. The allocation continues from what is stored, which for a new one is nothing. */

@@ -15,7 +15,7 @@ import {
 import { errors } from "../errors/index.js";
 import type { StoredTask } from "../state/state-store.js";
 import { aborted } from "../tasks/abortable-wait.js";
-import { deadlineIn, remainingMs } from "../tasks/deadline.js";
+import { type Deadline, deadlineIn, remainingMs } from "../tasks/deadline.js";
 import type { TaskChange } from "../tasks/task-change.js";
 import type { TaskEnvironment } from "../tasks/task-environment.js";
 import * as events from "../tasks/task-events.js";
@@ -23,6 +23,7 @@ import { newGate } from "../tasks/task-order.js";
 import { applyChangeMode } from "./change-mode.js";
 import { awaitEngine, findHandle } from "./engine-wait.js";
 import { failedStart, type RestartDecision, RestartTracker } from "./restart-tracker.js";
+import { recordLogTimes, rotateLogs } from "./task-log-files.js";
 import { logTaskEvent } from "./task-log.js";
 import type { TaskRunnerOptions } from "./task-runner-options.js";
 import { TaskSetup } from "./task-setup.js";
@@ -163,6 +164,13 @@ export class TaskRunner {
     inBackground(stored.then(() => (this.#detached ? undefined : handle?.signal("SIGKILL").catch(() => undefined))));
   }
 
+  /** The node's watchdog has sent the kill signal. The task's exit then counts as that of a kill, whatever its code. */
+  recordKill(event: events.EventDraft, killAt: Deadline): void {
+    if (this.dead || this.#detached || (this.#stored.stopping === "kill" && this.#stored.killAt)) return;
+    this.kill();
+    this.#change({ stopping: "kill", killAt }, event);
+  }
+
   /** Skips the shutdown delay, as `-no-shutdown-delay` requests. */
   skipShutdownDelay(): void {
     this.#delaySkipped.open();
@@ -255,14 +263,15 @@ export class TaskRunner {
     const { handle: known, ended, stopping, lost } = this.#stored;
     const isKnown = !handle || isDeepStrictEqual(handle.state, known);
     // The earlier agent may have died between starting the task and recording that.
-    if (handle && !isKnown) this.#recordStart(handle, { lost: lost === true && handle.hadExited });
+    if (handle && !isKnown)
+      this.#recordStart(handle, { lost: lost === true && handle.hadExited, ...(stopping === "kill" && { stopping }) });
     if (known && isKnown && ended) {
       await handle?.detach();
       await this.#dispose(handle);
     } else if (handle && !handle.hadExited) {
       if (lost && isKnown) this.#recordStart(handle, { stopping });
       this.#adopt(handle);
-      inBackground(this.#recordLogTimes());
+      inBackground(recordLogTimes(this.#options, this.#key, this.#setup.task));
       inBackground(this.#setup.resume().then(() => this.#options.onChange()));
     } else if (handle ?? known) {
       const exit = await handle?.wait();
@@ -311,7 +320,7 @@ export class TaskRunner {
       if (!this.hasRun && this.state.Restarts === 0 && !this.state.Events?.some(({ Type }) => Type === "Task Setup"))
         this.emit(events.taskSetup("Building Task Directory"));
       const config = await this.#setup.prepare();
-      await this.#recordLogTimes();
+      await recordLogTimes(this.#options, this.#key, this.#setup.task);
       const handle = await driver.start(config);
       this.#adopt(handle);
       this.#recordStart(handle);
@@ -369,21 +378,10 @@ export class TaskRunner {
     this.#interrupt.abort();
   }
 
-  async #recordLogTimes(): Promise<void> {
-    const { logTimes, directory, driver } = this.#options;
-    const { Disabled: disabled, MaxFiles: maxFiles, MaxFileSizeMB: megabytes } = this.#setup.task.LogConfig;
-    if (disabled || driver?.recordsLogTimes) return;
-    const rotation = { maxFiles, maxBytes: megabytes * 1024 * 1024 };
-    await logTimes.add(this.#key, { directory, task: this.name, rotation });
-  }
-
   #adopt(handle: TaskHandle): void {
-    const { rotator, directory } = this.#options;
-    const { Disabled: disabled, MaxFiles: maxFiles, MaxFileSizeMB: megabytes } = this.#setup.task.LogConfig;
     this.#handle = handle;
     this.#setup.onRunning();
-    if (disabled || !handle.needsLogRotation) return rotator.remove(this.#key);
-    rotator.add(this.#key, { directory: directory.logs, task: this.name, maxFiles, maxBytes: megabytes * 1024 * 1024 });
+    rotateLogs(this.#options, this.#key, this.#setup.task, handle);
   }
 
   #recordStart({ state: handle }: TaskHandle, kept: Pick<StoredTask, "stopping" | "lost"> = {}): void {

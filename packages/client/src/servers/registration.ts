@@ -57,6 +57,8 @@ export interface RegistrationListeners {
   readonly onRestore: () => void;
   /** Another agent holds the node's ID. */
   readonly onRefused: () => void;
+  /** The servers have accepted a heartbeat or a registration. */
+  readonly onContact: () => void;
   /** Some job uses the cluster network. Called for every response. */
   readonly onClusterNetwork: () => void;
 }
@@ -99,6 +101,10 @@ export class Registration {
   #awaitsClusterId = false;
   #eligibility: string | undefined;
   #lastContactMs: number | undefined;
+  #heartbeatDueMs: number | undefined;
+  /** When the present heartbeat or registration was last sent to a server. */
+  #sentMs = 0;
+  readonly #noteAttempt = (): void => void (this.#sentMs = this.#clock.monotonicMs());
   readonly #createdMs: number;
   #pastOutagesMs = 0;
   #ordersRestarts = false;
@@ -148,6 +154,14 @@ export class Registration {
   /** Milliseconds since a server last responded. Undefined before the first response. */
   get lastContactMs(): number | undefined {
     return this.#lastContactMs === undefined ? undefined : this.#clock.monotonicMs() - this.#lastContactMs;
+  }
+
+  /**
+   * When the heartbeat after the last accepted one is or was due, on the monotonic clock. It counts from the request,
+   * so it is never later than the leader's time for it. Undefined before the first response.
+   */
+  get heartbeatDueMs(): number | undefined {
+    return this.#heartbeatDueMs;
   }
 
   /** The sum of all times without a leader's response that were longer than the TTL, including the present one. */
@@ -223,7 +237,7 @@ export class Registration {
     try {
       if (this.#registered) {
         const body = { Status: NodeStatus.ready, Report: this.#report?.(), ...this.#proof.renewalRequest() };
-        await this.#accept(await this.#put("heartbeat", body));
+        await this.#accept(await this.#put("heartbeat", body, this.#noteAttempt));
       } else await this.#register();
       if (this.#retry.hasFailed) this.#logger.info("the servers answer again");
       this.#retry.reset();
@@ -272,7 +286,8 @@ export class Registration {
     const past = { WasRegistered: silentMs !== undefined, WasInContact: (silentMs ?? Infinity) <= this.#ttlMs };
     const proof = { ...this.#proof.credentials(), ...this.#proof.renewalRequest() };
     const body = { Node: node, ...past, ...proof };
-    await this.#accept(await this.#registrations.send<NodeContactResponse>(this.#requestTo("register"), body));
+    const request = this.#requestTo("register", this.#noteAttempt);
+    await this.#accept(await this.#registrations.send<NodeContactResponse>(request, body));
     // The servers do not have a change that was made during the request.
     this.#registered = renewals === this.#renewals;
     if (this.#registered) this.#onShutdownKnown?.();
@@ -295,15 +310,16 @@ export class Registration {
     inBackground(this.#pool.rebalance(this.#stop.signal));
   }
 
-  async #put(action: "register" | "heartbeat", body: unknown): Promise<NodeContactResponse> {
-    return (await this.#pool.request<NodeContactResponse>({ ...this.#requestTo(action), method: "PUT", body })).data;
+  async #put(action: "register" | "heartbeat", body: unknown, onAttempt?: () => void): Promise<NodeContactResponse> {
+    const request = this.#requestTo(action, onAttempt);
+    return (await this.#pool.request<NodeContactResponse>({ ...request, method: "PUT", body })).data;
   }
 
-  #requestTo(action: "register" | "heartbeat"): Omit<PoolRequest, "method" | "body"> {
+  #requestTo(action: "register" | "heartbeat", onAttempt?: () => void): Omit<PoolRequest, "method" | "body"> {
     return {
       path: `/v1/node/${this.#node().ID}/${action}`,
       timeoutMs: Math.min(REQUEST_TIMEOUT_MS, this.#ttlMs / 2),
-      heartbeat: { slowAfterMs: Math.max(SLOW_MIN_MS, this.#ttlMs * SLOW_PER_TTL) },
+      heartbeat: { slowAfterMs: Math.max(SLOW_MIN_MS, this.#ttlMs * SLOW_PER_TTL), onAttempt },
       signal: this.#stop.signal,
     };
   }
@@ -313,6 +329,8 @@ export class Registration {
     this.#lastContactMs = this.#clock.monotonicMs();
     if (response.HeartbeatTTL > 0) this.#ttlMs = response.HeartbeatTTL / NS_PER_MS;
     this.#intervalMs = response.HeartbeatInterval ? response.HeartbeatInterval / NS_PER_MS : undefined;
+    this.#heartbeatDueMs = this.#sentMs + (this.#intervalMs ?? this.#ttlMs / 2);
+    this.#listeners.onContact?.();
     this.#ordersRestarts = response.OrdersRestarts === true;
     this.#onlyNamespace = response.OnlyNamespace ?? undefined;
     this.#eligibility = response.SchedulingEligibility;

@@ -30,7 +30,7 @@ export interface PoolRequest {
    * Marks a heartbeat. The pool settles on the server that responds to it. Each time `slowAfterMs` passes without a
    * response, the pool checks whether the server has gone silent.
    */
-  heartbeat?: { readonly slowAfterMs: number };
+  heartbeat?: { readonly slowAfterMs: number; readonly onAttempt?: (() => void) | undefined };
   /** Sends the request on behalf of a task instead of the node: the task's token, or "" for an anonymous request. */
   token?: string;
 }
@@ -228,6 +228,7 @@ export class ServerPool {
     for (let address = next(); address !== undefined; address = next()) {
       tried.add(address);
       const attempt = new AbortController();
+      request.heartbeat?.onAttempt?.();
       try {
         const response = await this.#attempt(request, address, attempt, send);
         this.#preferred ??= address;

@@ -1,3 +1,5 @@
+import { resolve as resolvePath } from "node:path";
+
 import { readProcessStat } from "@steppe/linux";
 import { type Clock, errorMessage, type Logger, NS_PER_SECOND, sleep, type Timer } from "@steppe/shared";
 
@@ -7,6 +9,7 @@ import type {
   ExitResult,
   HandleState,
   TaskHandle,
+  TaskLocation,
   TaskStorage,
   TaskUsage,
 } from "../contract/driver.js";
@@ -25,6 +28,8 @@ const RETRY_MS = 1_000;
 interface HandleOptions {
   readonly engine: Engine;
   readonly id: string;
+  /** On the engine's host. Zero if it is unknown. */
+  readonly pid: number;
   readonly address: string;
   readonly user: string;
   readonly record: Promise<ContainerRecord | undefined> | undefined;
@@ -52,6 +57,7 @@ export class ContainerHandle implements TaskHandle {
   wasKilled = false;
   #stopRequest: Promise<void> | undefined;
   #image: ImageDetails | undefined;
+  #isLocal = false;
 
   constructor(options: HandleOptions) {
     this.#options = options;
@@ -59,6 +65,17 @@ export class ContainerHandle implements TaskHandle {
     this.address = options.address;
     this.hadExited = options.hadExited;
     this.#exited = this.#watch();
+  }
+
+  get location(): TaskLocation {
+    const { engine, id, pid } = this.#options;
+    // The other process has another working directory.
+    const files = (["ca", "cert", "key"] as const).flatMap((name) => {
+      const file = engine.tls?.[name];
+      return file ? [[name, resolvePath(file)] as const] : [];
+    });
+    const tls = engine.tls && { ...Object.fromEntries(files), verify: engine.tls.verify };
+    return { container: { id, pid, isLocal: this.#isLocal, endpoint: engine.endpoint, tls } };
   }
 
   wait(): Promise<ExitResult> {
@@ -183,6 +200,7 @@ export class ContainerHandle implements TaskHandle {
     const { engine, id, isFinished, copy, clock, logger } = this.#options;
     const { signal } = this.#stop;
     const record = await this.#options.record;
+    this.#isLocal = Boolean(record?.pid);
     let hasLostEngine = false;
     while (!signal.aborted) {
       try {

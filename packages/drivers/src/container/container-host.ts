@@ -384,7 +384,7 @@ export class ContainerHost {
     const isFinished = endsOnSuccess ? () => hasNetwork(engine, task) : undefined;
     const record = found && ensureRecord(engine, found, stateDirectory, run);
     const options = { engine, id, record, address, user, hadExited, isFinished, copy, storage, dispose };
-    return new ContainerHandle({ ...options, clock, logger });
+    return new ContainerHandle({ ...options, pid: found?.State.Pid ?? 0, clock, logger });
   }
 
   /** Removes an exited container, or defers that while others use its namespaces. Retries the deferred removals. */

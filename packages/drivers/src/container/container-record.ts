@@ -107,7 +107,7 @@ async function defaultBridge(engine: Engine): Promise<{ Id: string; Created: str
   return networks.find(({ Name }) => Name === "bridge");
 }
 
-async function isInContainer(pid: number, id: string): Promise<boolean> {
+export async function isInContainer(pid: number, id: string): Promise<boolean> {
   const stat = await readProcessStat(pid);
   return stat !== undefined && stat.state !== "Z" && (await readFile(`/proc/${pid}/cgroup`, "utf8")).includes(id);
 }

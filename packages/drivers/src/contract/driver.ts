@@ -1,6 +1,6 @@
 import type { Readable, Writable } from "node:stream";
 
-import type { ProcessUsage, TaskLimits } from "@steppe/linux";
+import type { ProcessIdentity, ProcessUsage, TaskLimits } from "@steppe/linux";
 import type { ImagePull, ImageReport, RegistryLogin } from "@steppe/structs";
 
 import type { TaskLogs } from "./task-logs.js";
@@ -189,9 +189,25 @@ export interface ExecProcess {
 /** Starts a task that waits for a client. Unless the client `detaches`, the result is the task's own process. */
 export type Attach = (client: { readonly detaches: boolean }) => Promise<ExecProcess>;
 
+/** Plain JSON with which another process can signal a task. That process can be of an earlier release. */
+export type TaskLocation = { readonly process: ProcessIdentity } | { readonly container: ContainerLocation };
+
+export interface ContainerLocation {
+  readonly id: string;
+  /** On the engine's host. Zero if it is unknown. */
+  readonly pid: number;
+  /** The agent has found that it sees the container's processes, so a missing one has exited. */
+  readonly isLocal: boolean;
+  readonly endpoint: string;
+  readonly tls:
+    { readonly ca?: string; readonly cert?: string; readonly key?: string; readonly verify: boolean } | undefined;
+}
+
 /** A task that has been started. It may have exited since. */
 export interface TaskHandle {
   readonly state: HandleState;
+  /** Absent if the task ends with the agent. */
+  readonly location?: TaskLocation | undefined;
   /** The task's address in a network of the driver. Absent or empty if it uses the host's or the group's network. */
   readonly address?: string;
   /** The driver does not rotate this task's log files, so the agent must copy and truncate them. */

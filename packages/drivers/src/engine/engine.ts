@@ -55,9 +55,9 @@ export interface EngineTls {
 export class Engine {
   /** As configured, such as `unix:///var/run/docker.sock`. */
   readonly endpoint: string;
+  readonly tls: EngineTls | undefined;
   readonly #target: { socketPath: string } | { host: string; port: number };
   readonly #secure: boolean;
-  readonly #tls: EngineTls | undefined;
   readonly #timeoutMs: number;
   #cached: { readonly server: string; readonly version: EngineVersion } | undefined;
 
@@ -65,7 +65,7 @@ export class Engine {
   constructor(endpoint: string, tls?: EngineTls, timeoutMs = RESPONSE_TIMEOUT_MS) {
     this.#timeoutMs = timeoutMs;
     this.endpoint = endpoint;
-    this.#tls = tls;
+    this.tls = tls;
     if (endpoint.startsWith("unix://")) {
       this.#target = { socketPath: endpoint.slice("unix://".length) };
       this.#secure = false;
@@ -144,7 +144,7 @@ export class Engine {
     const { method = "GET", path, body, headers, endless = false, timeoutMs = this.#timeoutMs, signal } = request;
     const options: https.RequestOptions = {
       ...this.#target,
-      ...(this.#secure && readTls(this.#tls)),
+      ...(this.#secure && readTls(this.tls)),
       method,
       path: `${prefix}${path}`,
       agent: false,

@@ -9,12 +9,14 @@ import type {
   ExitResult,
   HandleState,
   TaskHandle,
+  TaskLocation,
   TaskStorage,
   TaskUsage,
 } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { findSupervised } from "./find-supervised.js";
 import { processUsage } from "./process-usage.js";
+import { signalTask } from "./signals.js";
 import { hasPipes, isSupervising, readSupervisor, startSupervisor, type SupervisedCommand } from "./supervisor.js";
 
 /** The poll interval for a recovered task, whose supervisor is not a child process and so raises no exit event. */
@@ -153,6 +155,7 @@ function exitResult(exitCode: number): ExitResult {
 
 class SupervisedHandle implements TaskHandle {
   readonly state: HandleState;
+  readonly location: TaskLocation;
   readonly needsLogRotation: boolean;
   readonly hadExited: boolean;
   readonly #identity: ProcessIdentity;
@@ -171,6 +174,7 @@ class SupervisedHandle implements TaskHandle {
     this.needsLogRotation = found.needsLogRotation;
     this.hadExited = found.hadExited;
     this.state = { ...identity };
+    this.location = { process: identity };
     this.#identity = identity;
     this.#watcher = watcher;
     this.#options = options;
@@ -206,19 +210,13 @@ class SupervisedHandle implements TaskHandle {
     if (!(await this.#send(signal))) throw errors.taskNotRunning();
   }
 
-  /**
-   * Signals the task's program, which decides what its children get. Only SIGKILL goes to its process group. Returns
-   * false if the task has exited. The start time guards against PID reuse.
-   */
+  /** Returns false if the task has exited. The start time guards against PID reuse. */
   async #send(signal: string): Promise<boolean> {
     const name = signal.toUpperCase();
     if (!(name in os.constants.signals)) throw errors.unknownSignal({ signal });
-    const { pid } = this.#identity;
     if (!(await isAlive(this.#identity))) return false;
-    if (name !== "SIGKILL") return sendSignal(pid, name);
-    this.#sentSigkill = true;
-    // Between fork and its setsid call the task has no process group of its own yet.
-    return sendSignal(-pid, name) || sendSignal(pid, name);
+    if (name === "SIGKILL") this.#sentSigkill = true;
+    return signalTask(this.#identity.pid, name);
   }
 
   async usage(): Promise<TaskUsage | undefined> {
@@ -239,14 +237,5 @@ class SupervisedHandle implements TaskHandle {
 
   detach(): void {
     this.#watcher.stop();
-  }
-}
-
-function sendSignal(pid: number, signal: string): boolean {
-  try {
-    return process.kill(pid, signal);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ESRCH") return false;
-    throw error;
   }
 }

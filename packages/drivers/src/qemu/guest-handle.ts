@@ -40,6 +40,7 @@ export function guestHandle(qemu: TaskHandle, task: TaskConfig, clock: Clock, lo
   const isGraceful = new ConfigReader(task.config).boolean("graceful_shutdown");
   return {
     state: qemu.state,
+    location: qemu.location,
     hadExited: qemu.hadExited === true,
     wait: () => qemu.wait(),
     kill: (signal, timeoutMs) => (isGraceful ? shutDown(signal, timeoutMs) : qemu.kill(signal, timeoutMs)),

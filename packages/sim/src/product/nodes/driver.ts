@@ -9,6 +9,7 @@ import type { Application } from "./application.js";
 export interface Kernel {
   /** Every start since the machine was new, in order. */
   readonly applications: readonly Application[];
+  newProcess(): SimulatedProcess;
   launch(task: TaskConfig): Application;
   /** Sends the kill signal. */
   terminate(application: Application, timeoutMs: number): void;
@@ -59,8 +60,10 @@ export class SimulatedDriver implements Driver {
   #handleOf(application: Application, hadExited: boolean): TaskHandle {
     const lateMs = application.milliseconds("EXIT_REPORT_MS");
     const wait = () => application.exited.then((exit) => this.#agent.sleep(1 + lateMs).then(() => exit));
+    const pid = this.#kernel.applications.indexOf(application);
     return {
-      state: { pid: this.#kernel.applications.indexOf(application) },
+      state: { pid },
+      location: { process: { pid, startTicks: 0 } },
       hadExited,
       wait,
       ...(lateMs > 0 && { isRunning: () => this.#agent.sleep(1).then(() => application.isRunning) }),

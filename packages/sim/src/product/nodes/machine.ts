@@ -9,6 +9,7 @@ import type { Story } from "../story/story.js";
 import { Application, MAIN_TASK } from "./application.js";
 import type { Kernel } from "./driver.js";
 import { AMPLE_MEMORY_MB, type NodeSettings } from "./node-row.js";
+import { SimulatedWatchdog } from "./watchdog.js";
 
 const CRASH_AFTER_MS = 400;
 const SIGKILL = 9;
@@ -29,6 +30,7 @@ export class Machine implements Kernel {
   readonly address: string;
   readonly random: Random;
   readonly applications: Application[] = [];
+  readonly watchdog = new SimulatedWatchdog(this, () => this.#world.nowMs);
   /** The data directory. */
   settings: NodeSettings;
   readonly journal = new Map<string, StoredAllocation>();
@@ -57,6 +59,8 @@ export class Machine implements Kernel {
   /** When its agents have got a response to a heartbeat or a registration, and when the last of them started. */
   readonly contactsMs: number[] = [];
   agentStartedMs = 0;
+  /** When its agents have ended. */
+  readonly agentEndsMs: number[] = [];
   /** The timers of the applications; undefined while the machine is off. */
   #boot: SimulatedProcess | undefined;
   /** How many of the applications are of earlier boots. */
@@ -100,6 +104,7 @@ export class Machine implements Kernel {
   powerOff(): void {
     this.#observer.beforeChange();
     this.#boot?.kill();
+    this.watchdog.exit();
     this.#boot = this.shutdownMs = undefined;
     for (const application of this.processes) application.end(137, SIGKILL);
     this.#forgotten = this.applications.length;

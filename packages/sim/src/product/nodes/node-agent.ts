@@ -8,6 +8,7 @@ import {
   followServers,
   interruptAllocations,
   previousAllocationHook,
+  type RunnerContext,
   servicesHook,
   templatesHook,
   type TemplateStorage,
@@ -50,6 +51,7 @@ export class SimulatedNodeAgent {
   readonly #journal: SimulatedJournal;
   readonly #connection: Connection;
   readonly #clusterNetwork: ReturnType<typeof simulatedClusterNetwork>;
+  readonly #killRules: Pick<RunnerContext, "drivers" | "maxKillTimeoutMs">;
   #row: Node;
   #watch: ReturnType<typeof followServers> | undefined;
 
@@ -84,11 +86,13 @@ export class SimulatedNodeAgent {
       consul: undefined,
       sockaddr: undefined,
     };
+    const drivers = new Map([["raw_exec", new SimulatedDriver(machine, process)]]);
+    this.#killRules = { drivers, maxKillTimeoutMs: 30_000 };
     const context = {
       ...common,
       ...DIRECTORIES,
       region: servers.region,
-      drivers: new Map([["raw_exec", new SimulatedDriver(machine, process)]]),
+      ...this.#killRules,
       hooks: [
         previousAllocationHook(hookContext),
         this.#clusterNetwork.hook,
@@ -97,7 +101,6 @@ export class SimulatedNodeAgent {
         templatesHook(hookContext, ({ allocation }) => this.#templateStorage(allocation.ID)),
         servicesHook(hookContext),
       ],
-      maxKillTimeoutMs: 30_000,
       hostVariables: {},
       servicesSent: () => services.drain(REPORT_MS),
       outageMs: () => this.#connection.registration.outageMs,
@@ -122,8 +125,8 @@ export class SimulatedNodeAgent {
     this.#watch = watch;
     registration.start();
     this.#clusterNetwork.start();
-    const silentMs = (): number | undefined => registration.lastContactMs;
-    new DisconnectGuard({ ...sources, allocations: () => allocations.values(), silentMs }).start();
+    const watchdog = this.#machine.watchdog.connect(this.process);
+    new DisconnectGuard({ ...sources, ...this.#killRules, allocations, registration, watchdog }).start();
     inBackground(registration.ready.then(() => watch.start()));
   }
 

@@ -28,6 +28,8 @@ const NO_POLICY: DisconnectPolicy = { lostAfterMs: 0, stopAfterMs: undefined, re
 export const GIVE_UP_MIN_MS = 12_000;
 /** The part of that time which a copy may use to exit. The replacement of a slower copy waits for the excess. */
 const HEAD_START_MS = 8000;
+/** The part that is left for a late timer, for SIGKILL to take effect, and for the servers' times in whole seconds. */
+const MARGIN_MS = 2000;
 
 /** The longest that a copy takes to exit. Tasks can stop one after the other: the leader, the others, the sidecars. */
 export const stopTimeMs = (group: TaskGroup | undefined): number =>
@@ -35,6 +37,28 @@ export const stopTimeMs = (group: TaskGroup | undefined): number =>
     (sum, { ShutdownDelay, PreStop, KillTimeout }) => sum + ShutdownDelay + (PreStop?.Timeout ?? 0) + KillTimeout,
     group?.ShutdownDelay ?? 0,
   ) / NS_PER_MS;
+
+/** When a node without servers stops a group's allocation. */
+export interface ClientStopTimes {
+  /** The group's `stop_on_client_after`. */
+  readonly limitMs: number;
+  /** From the missed heartbeat to the last moment at which a stop with all its delays can begin. */
+  readonly lastStartMs: number;
+  /** From the missed heartbeat to SIGKILL. The replacement cannot have started by then. */
+  readonly killAfterMs: number;
+}
+
+/** Undefined if the allocation may run without servers for ever. */
+export function clientStopTimes(group: TaskGroup | undefined): ClientStopTimes | undefined {
+  const limitMs = (group?.Disconnect?.StopOnClientAfter ?? group?.StopAfterClientDisconnect ?? 0) / NS_PER_MS;
+  if (limitMs <= 0) return undefined;
+  const stopMs = stopTimeMs(group);
+  return {
+    limitMs,
+    lastStartMs: limitMs + Math.max(0, HEAD_START_MS - stopMs),
+    killAfterMs: limitMs + Math.max(0, stopMs - HEAD_START_MS) + GIVE_UP_MIN_MS - MARGIN_MS,
+  };
+}
 
 /** The policy that an allocation was placed with. */
 export function disconnectPolicy(alloc: Pick<Allocation, "Job" | "TaskGroup">): DisconnectPolicy {

@@ -1,0 +1,76 @@
+import { once } from "node:events";
+import { mkdir } from "node:fs/promises";
+import { connect } from "node:net";
+import * as path from "node:path";
+import type { Readable, Writable } from "node:stream";
+
+import { descriptorPath, openDirectory } from "@steppe/linux";
+import { systemClock } from "@steppe/shared";
+import { findPackageFile } from "@steppe/shared/package-file";
+import { readMessages } from "@steppe/sidecar";
+
+import { startDetached, watchHeartbeats } from "../name-server/detached-process.js";
+import { MESSAGE_CHARACTERS_MAX, type Orders, type Report, SOCKET_FILE, type WatchedTask } from "./messages.js";
+
+const MISSED_HEARTBEATS_MAX = { starting: 30, running: 10 };
+
+/** The agent's connection to the watchdog's process. */
+export class WatchdogConnection {
+  /** Resolves with the first report, or when the connection has closed. */
+  readonly greeted: Promise<void>;
+  state: "open" | "closed" | "stalled" = "open";
+  readonly #input: Readable;
+  readonly #output: Writable;
+  #sentDueMs: number | undefined;
+  #sentTasks = "";
+
+  private constructor(input: Readable, output: Writable, onReport: (report: Report) => void) {
+    this.#input = input.on("error", () => undefined).on("close", () => this.close());
+    this.#output = output.on("error", () => undefined);
+    readMessages(input, MESSAGE_CHARACTERS_MAX, (message) => onReport(message as Report));
+    this.greeted = new Promise((resolve) => input.once("data", () => resolve()).once("close", resolve));
+    watchHeartbeats(input, systemClock, MISSED_HEARTBEATS_MAX, () => {
+      this.state = "stalled";
+      this.close();
+    });
+  }
+
+  /** Returns undefined unless a watchdog listens. It writes nothing to the disk. */
+  static async find(directory: string, onReport: (report: Report) => void): Promise<WatchdogConnection | undefined> {
+    const handle = await openDirectory(directory).catch(() => undefined);
+    if (!handle) return undefined;
+    // The socket's full path can be too long.
+    const socket = connect(path.join(descriptorPath(handle), SOCKET_FILE));
+    const connection = await once(socket, "connect").then(
+      () => new WatchdogConnection(socket, socket, onReport),
+      () => undefined,
+    );
+    await handle.close();
+    return connection;
+  }
+
+  /** An earlier watchdog exits when this one has taken its socket. */
+  static async start(directory: string, onReport: (report: Report) => void): Promise<WatchdogConnection> {
+    await mkdir(directory, { recursive: true, mode: 0o700 });
+    const child = startDetached(findPackageFile("@steppe/client/watchdog", import.meta.url), [], directory);
+    await once(child, "spawn");
+    child.unref();
+    return new WatchdogConnection(child.stdout, child.stdin, onReport);
+  }
+
+  /** Sends what has changed. */
+  send(dueMs: number, tasks: readonly WatchedTask[]): void {
+    const text = JSON.stringify(tasks);
+    if (this.state !== "open" || (dueMs === this.#sentDueMs && text === this.#sentTasks)) return;
+    const orders: Orders = { dueMs, ...(text !== this.#sentTasks && { tasks }) };
+    this.#output.write(`${JSON.stringify(orders)}\n`);
+    [this.#sentDueMs, this.#sentTasks] = [dueMs, text];
+  }
+
+  /** The process continues. */
+  close(): void {
+    if (this.state === "open") this.state = "closed";
+    this.#input.destroy();
+    this.#output.destroy();
+  }
+}

@@ -1,0 +1,100 @@
+import type { TaskLocation } from "@steppe/drivers";
+import type { LocatedTask } from "@steppe/drivers/located-task";
+import { type Clock, inBackground, sleep } from "@steppe/shared";
+
+import type { Orders, Report, TaskStop, WatchedTask } from "./messages.js";
+
+/** A timer that is set for the deadline would not count a suspend. */
+const POLL_MS = 250;
+
+export interface StopScheduleOptions {
+  readonly clock: Clock;
+  /** The clock of the messages. */
+  readonly nowMs: () => number;
+  readonly locate: (location: TaskLocation) => LocatedTask;
+  /** Makes the report known. A task gets its signal when this has resolved. */
+  readonly publish: () => Promise<void>;
+}
+
+const keyOf = ({ allocationId, task }: WatchedTask | TaskStop): string => `${allocationId}/${task}`;
+/** Identifies one start of a task. */
+const runOf = (location: TaskLocation): string =>
+  "process" in location ? `${location.process.pid}/${location.process.startTicks}` : location.container.id;
+
+/**
+ * The decisions of the watchdog. It signals each task as late as its `kill_timeout` allows, so that an agent which is
+ * only restarting has the most time to return, and an agent that runs has stopped the task before.
+ */
+export class StopSchedule {
+  readonly #options: StopScheduleOptions;
+  readonly #stops = new Map<string, TaskStop>();
+  /** By `runOf`. */
+  readonly #runs = new Map<string, "stopping" | "exited">();
+  #tasks = new Map<string, WatchedTask>();
+  #dueMs: number | undefined;
+
+  constructor(options: StopScheduleOptions) {
+    this.#options = options;
+    options.clock.every(POLL_MS, () => this.#check());
+  }
+
+  get report(): Report {
+    return { dueMs: this.#dueMs, stops: [...this.#stops.values()] };
+  }
+
+  /** No task is left to stop. */
+  get isIdle(): boolean {
+    return [...this.#tasks.values()].every(({ location }) => !location || this.#runs.get(runOf(location)) === "exited");
+  }
+
+  follow({ dueMs, tasks }: Orders): void {
+    this.#dueMs = Math.max(dueMs, this.#dueMs ?? dueMs);
+    if (!tasks) return;
+    const located = tasks.map((task) => ({
+      ...task,
+      location: task.location ?? this.#tasks.get(keyOf(task))?.location,
+    }));
+    this.#tasks = new Map(located.map((task) => [keyOf(task), task]));
+    const runs = new Set(located.map(({ location }) => location && runOf(location)));
+    for (const key of this.#stops.keys()) if (!this.#tasks.has(key)) this.#stops.delete(key);
+    for (const run of this.#runs.keys()) if (!runs.has(run)) this.#runs.delete(run);
+  }
+
+  #killAtMs({ killAfterMs }: WatchedTask): number {
+    return (this.#dueMs ?? Infinity) + killAfterMs;
+  }
+
+  #isDue(task: WatchedTask): boolean {
+    return this.#options.nowMs() >= this.#killAtMs(task) - (task.isSignalled ? 0 : task.killTimeoutMs);
+  }
+
+  #check(): void {
+    for (const [key, task] of this.#tasks) {
+      if (!task.location || this.#runs.has(runOf(task.location)) || !this.#isDue(task)) continue;
+      this.#runs.set(runOf(task.location), "stopping");
+      inBackground(this.#stop(key, task.location));
+    }
+  }
+
+  async #stop(key: string, location: TaskLocation): Promise<void> {
+    const { clock, nowMs, locate, publish } = this.#options;
+    const target = locate(location);
+    // Work that has finished by itself must not be reported as interrupted.
+    if (await target.mayRun()) {
+      // If this process has stood still, it has read the agent's newer orders only now.
+      const watched = this.#tasks.get(key);
+      if (!watched || !this.#isDue(watched)) return void this.#runs.delete(runOf(location));
+      const { allocationId, task, signal, defaultSignal, killTimeoutMs, isSignalled } = watched;
+      const killAtMs = this.#killAtMs(watched);
+      this.#stops.set(key, { allocationId, task, killTimeoutMs, killAtMs });
+      await publish();
+      // SIGKILL follows a signal that has failed, and is repeated until the task has exited.
+      if (!isSignalled) inBackground(target.signal(signal, defaultSignal).catch(() => undefined));
+      do {
+        if (nowMs() >= killAtMs) inBackground(target.kill().catch(() => undefined));
+        await sleep(clock, POLL_MS);
+      } while (await target.mayRun());
+    }
+    this.#runs.set(runOf(location), "exited");
+  }
+}
