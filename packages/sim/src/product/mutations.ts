@@ -425,6 +425,13 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     after: "false",
   },
   {
+    name: "the watchdog stops no task",
+    needs: ["hasStopOnClient"],
+    file: "packages/client/src/watchdog/stop-schedule.ts",
+    before: "if (await target.mayRun()) {",
+    after: "if (false as boolean) {",
+  },
+  {
     name: "one copy of several meets a dependency",
     needs: ["api"],
     file: `${RECONCILIATION}/dependencies.ts`,

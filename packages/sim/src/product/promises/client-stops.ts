@@ -12,8 +12,10 @@ import { durationMs, groupOf } from "./entry.js";
 const ALONE = "a copy with stop_on_client_after runs alone";
 /** How late an agent may notice that the time has passed. */
 const NOTICE_MS = 1100;
-/** The `heartbeat_grace` of the simulated servers. A copy that needs longer to stop can outlast their wait. */
+/** The `heartbeat_grace` of the simulated servers. */
 const GRACE_MS = 2000;
+/** An agent that ends so soon after a start may not have told its watchdog about the task. */
+const HANDOVER_MS = 50;
 
 export class ClientStopPromises {
   readonly #model: Model;
@@ -66,16 +68,13 @@ export class ClientStopPromises {
   }
 
   #mustHaveEnded(old: Application, machine: Machine): boolean {
-    const { agentStartedMs, contactsMs, settings } = machine;
-    // Only an agent can stop the copy, and one that restarts begins to count again.
-    if (!this.#nodes.agentOn(machine) || agentStartedMs > (contactsMs.at(-1) ?? 0)) return false;
+    const { agentEndsMs, contactsMs, settings } = machine;
+    const lastEndMs = this.#nodes.agentOn(machine) ? Infinity : (agentEndsMs.at(-1) ?? Infinity);
+    if (lastEndMs - old.startedMs < HANDOVER_MS) return false;
     if (this.#model.hasHappened("purgeNode", settings.id, 0)) return false;
     const row = this.#state.view.get("allocations", old.allocationId);
     if (!row || isLive(row) || row.DesiredTransition?.StartFirst || row.DeploymentStatus?.Canary) return false;
-    const silentMs = this.#silentMs(machine);
-    if (row.ClientStatus !== "lost" && silentMs < GRACE_MS) return false;
-    const stopMs = NOTICE_MS + this.#shutdownDelayMs(old, machine) + old.milliseconds("STOP_MS");
-    return stopMs < GRACE_MS || (silentMs < this.#limitMs(old) && !this.mayStop(old, machine) && !old.isStopping);
+    return row.ClientStatus === "lost" || this.#state.nowMs - (contactsMs.at(-1) ?? 0) >= GRACE_MS;
   }
 
   #limitMs({ jobID }: Application): number {

@@ -7,7 +7,7 @@ import type { SimulatedServer } from "../../server.js";
 import { FORMAT_3_LOG_VERSION, isAllUpgraded } from "../cluster/servers.js";
 import type { Application } from "../nodes/application.js";
 import type { Machine } from "../nodes/machine.js";
-import { chance, pick, seconds } from "./choices.js";
+import { chance, oneOf, pick, seconds } from "./choices.js";
 import { purgeNode } from "./commands.js";
 import { onMachine, restoreSnapshot } from "./operator-steps.js";
 import type { Scenario, Step } from "./scenario.js";
@@ -129,6 +129,27 @@ export function cutOff(scenario: Scenario, machine: Machine, silentSeconds: numb
   scenario.later(silentSeconds, () => (machine.isCutOff &&= machine.cutOffs !== number));
 }
 
+/** An outage that outlasts `stop_on_client_after` and the servers' wait. The agent runs, is away, or keeps crashing. */
+function strand(scenario: Scenario, machine: Machine, random: Random): void {
+  const { nodes, story } = scenario.parts;
+  const outageSeconds = 25;
+  const [upSeconds, downSeconds] = oneOf<[number, number]>(
+    random,
+    [outageSeconds, 0],
+    [1, outageSeconds],
+    [3, 1],
+    [0.5, 2],
+  );
+  cutOff(scenario, machine, outageSeconds);
+  for (let atSeconds = upSeconds; atSeconds < outageSeconds; atSeconds += upSeconds + downSeconds)
+    scenario.later(atSeconds, () => {
+      if (scenario.haveFaultsEnded) return;
+      story.tell(`the agent of ${machine.name} is away for ${downSeconds} s`);
+      nodes.killAgent(machine);
+      scenario.later(downSeconds, () => nodes.startAgent(machine));
+    });
+}
+
 /** The node reports that its disk is nearly full, or that it has room again. */
 export function setDiskLow({ parts: { nodes } }: Scenario, machine: Machine, isLow: boolean): void {
   if (machine.settings.isDiskLow === isLow) return;
@@ -222,8 +243,10 @@ const NODE_FAULTS: Readonly<Record<string, Step>> = {
   replaceDisk: onMachine((scenario, machine, random) => replaceDisk(scenario, machine, seconds(random, 10))),
   silenceNode: onMachine((scenario, machine, random) => {
     const silentSeconds = seconds(random, 20);
-    for (const one of chance(random, 0.2) ? scenario.parts.nodes.machines : [machine])
-      cutOff(scenario, one, silentSeconds);
+    const machines = chance(random, 0.2) ? scenario.parts.nodes.machines : [machine];
+    const stopsOnClient = [...scenario.parts.model.rules.values()].some((one) => one.stopOnClientAfterMs < Infinity);
+    if (stopsOnClient && chance(random, 0.4)) return strand(scenario, machine, random);
+    for (const one of machines) cutOff(scenario, one, silentSeconds);
   }),
   stallStorage: (scenario, random) => {
     const { nodes, story } = scenario.parts;
