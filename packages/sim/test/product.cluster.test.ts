@@ -41,6 +41,11 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
     ).toBeGreaterThan(3);
   });
 
+  test("lists a revert in another namespace", async () => {
+    const { story } = await run(scriptOf(2310, { jobs: ["billing"], steps: [13] }));
+    expect(story.join("\n")).toContain("rolling back to job version 0");
+  });
+
   test.each([3, 15, 43])("in the cluster network, with seed %i", async (seed) => {
     expect((await run({ ...scriptOf(seed), hasClusterNetwork: true, hasIngress: false })).commands).toContain(
       "clusterNetworkUpdate",

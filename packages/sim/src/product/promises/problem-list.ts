@@ -31,7 +31,7 @@ async function listed({ servers }: Cluster) {
 export async function wrongProblemList(cluster: Cluster): Promise<Problem | undefined> {
   const problems = await listed(cluster);
   for (const { ID, Kind, Subject, Summary } of problems)
-    if (ID === `job/default/${Subject}/revert` ? !mayBeReverted(cluster, Subject) : isWell(cluster, Kind, Subject))
+    if (ID.endsWith(`/${Subject}/revert`) ? !mayBeReverted(cluster, Subject) : isWell(cluster, Kind, Subject))
       return { rule: RULE, text: `the list says: ${Summary}`, job: Subject };
   for (const job of cluster.model.rules.keys()) {
     // A job has one entry, so a worse problem can stand in for its revert.
