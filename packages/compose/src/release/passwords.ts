@@ -20,6 +20,9 @@ const itemsOf = (task: Task, values: readonly Variable[]): Items => {
 const textOf = (item: string, stored: string): string =>
   item.startsWith("file.") ? Buffer.from(stored, "base64").toString() : stored;
 
+const storedFormOf = (item: string, text: string): string =>
+  item.startsWith("file.") ? Buffer.from(text).toString("base64") : text;
+
 /** A password stands in a URL with escapes. A trip through bytes replaces what no URL can hold. */
 const spellingsOf = (password: string): string[] => [password, encodeURIComponent(Buffer.from(password).toString())];
 
@@ -106,43 +109,47 @@ export interface PasswordComparison {
   readonly key: string;
 }
 
+const timesIn = (text: string, word: string): number => text.split(word).length - 1;
+
 /** A text that has the new password already can hold a short old one by chance, as a URL holds "postgres". */
 function timesOfNew(text: string, { before, after }: PasswordChange): number {
   const longer = before.includes(after) ? spellingsOf(before) : [];
   const rest = longer.reduce((each, word) => each.replaceAll(word, "\0"), text);
-  return spellingsOf(after).reduce((times, word) => times + rest.split(word).length - 1, 0);
+  return spellingsOf(after).reduce((times, word) => times + timesIn(rest, word), 0);
 }
 
-function differsOnlyInPassword(a: string, b: string, { before, after }: PasswordChange): boolean {
-  const longestFirst = [before, after].flatMap(spellingsOf).sort((one, other) => other.length - one.length);
-  const without = (text: string): string => longestFirst.reduce((rest, word) => rest.replaceAll(word, "\0"), text);
-  return without(a) === without(b);
+/** The old text with the password that `next` has. Undefined if it is not certain where the old one stands. */
+function edited(old: string, next: string, { before, after }: PasswordChange): string | undefined {
+  const pairs = spellingsOf(before).flatMap((from) => spellingsOf(after).map((to) => ({ from, to })));
+  const inUrl = pairs.map(({ from, to }) => ({ from: `:${from}@`, to: `:${to}@` }));
+  // A short password such as "postgres" also stands for other things, which the new text then still has.
+  const isReplaced = ({ from, to }: Record<"from" | "to", string>): boolean =>
+    old.includes(from) && timesIn(old, from) === timesIn(next, to) && !next.replaceAll(to, "\0").includes(from);
+  const found = [...inUrl, ...pairs].find(isReplaced);
+  return found && old.split(found.from).join(found.to);
 }
 
-/**
- * The text with a new password that takes the place of a stored one. If the file no longer has the task, or the task
- * no longer has the item, that of another task serves, unless it differs in more: it may name another database.
- */
+/** What takes the place of a stored text that has an old password. `own` is what the file has for it. */
 function replacementOf(
   [item, stored]: [string, string],
-  own: Items | undefined,
-  all: readonly Items[],
+  own: string | undefined,
+  others: readonly string[],
   changes: readonly PasswordChange[],
 ): string | undefined {
-  const old = textOf(item, stored);
-  for (const change of changes.filter(({ before }) => hasPassword(old, before))) {
-    const isNew = (next = stored): boolean => timesOfNew(textOf(item, next), change) > timesOfNew(old, change);
-    const isEqual = (next = stored): boolean => isNew(next) && differsOnlyInPassword(old, textOf(item, next), change);
-    const found = own?.has(item) ? [own.get(item)].find(isNew) : all.map((items) => items.get(item)).find(isEqual);
-    if (found !== undefined) return found;
+  let [text, isEdited] = [textOf(item, stored), false];
+  const isText = storedFormOf(item, text) === stored;
+  for (const change of changes.filter(({ before }) => hasPassword(text, before))) {
+    const isNew = (next: string): boolean => timesOfNew(textOf(item, next), change) > timesOfNew(text, change);
+    const source = (own === undefined ? others : [own]).find(isNew);
+    const next = source !== undefined && isText ? edited(text, textOf(item, source), change) : undefined;
+    // Another task's text may name another database, so only the task's own is taken whole.
+    if (next === undefined && source !== undefined && source === own) return own;
+    if (next !== undefined) [text, isEdited] = [next, true];
   }
-  return undefined;
+  return isEdited ? storedFormOf(item, text) : undefined;
 }
 
-/**
- * The groups with each value of `wanted` that has a new password in place of an old one, and the variables that this
- * takes. A value is never edited: a short password such as "postgres" also stands for other things.
- */
+/** The groups with the new passwords wherever `wanted` has them for old ones, and the variables that this takes. */
 export function withNewPasswords(
   groups: readonly TaskGroup[],
   wanted: readonly TaskGroup[],
@@ -155,7 +162,8 @@ export function withNewPasswords(
     let text = JSON.stringify(task);
     for (const variable of variablePathsOf(task).flatMap((path) => values.find((one) => one.path === path) ?? [])) {
       const replaced = Object.entries(variable.items).flatMap((entry) => {
-        const next = replacementOf(entry, newItems.get(task.Name), all, changes);
+        const others = all.flatMap((items) => items.get(entry[0]) ?? []);
+        const next = replacementOf(entry, newItems.get(task.Name)?.get(entry[0]), others, changes);
         return next === undefined ? [] : [[entry[0], next] as const];
       });
       const changed = replaced.length > 0 ? withItems(variable, Object.fromEntries(replaced), key) : undefined;

@@ -62,6 +62,16 @@ describe("a password that the database has accepted", () => {
     );
   });
 
+  test.each([
+    ["postgres://postgres:postgres@db/shop", "postgres://postgres:a%2Fb@db/typo", "postgres://postgres:a%2Fb@db/shop"],
+    ["user=postgres", "user=postgres password=a/b", "user=postgres password=a/b"],
+    ["host=db password=postgres", "host=typo password=a/b", "host=db password=a/b"],
+    ["user=postgres password=postgres", "user=postgres password=a/b more", "user=postgres password=a/b more"],
+  ])("brings no other change of %s along, unless its place is uncertain", async (before, after, expected) => {
+    const { service } = await release([db("postgres"), app("web", 1, before)], [db("a/b"), app("web", 2, after)]);
+    expect(service(0, "web")).toBe(`app:1 1 ${expected}`);
+  });
+
   test("makes no later change of a URL go first, although that still holds the old one", async () => {
     const file = (password: string, name: string) => [
       db(password),
@@ -73,8 +83,8 @@ describe("a password that the database has accepted", () => {
 
   test.each([
     ["the same database", "//app:old@db/shop", "//app:new@db/shop"],
-    ["another database", "//app:old@db/queue", "//app:old@db/queue"],
-  ])("reaches a removed service only from an equal value: %s", async (_, url, expected) => {
+    ["another database", "//app:old@db/queue", "//app:new@db/queue"],
+  ])("reaches a removed service of %s", async (_, url, expected) => {
     const { service } = await release(
       [db("old"), app("web", 1, "//app:old@db/shop"), app("worker", 1, url)],
       [db("new"), app("web", 2, "//app:new@db/shop")],
