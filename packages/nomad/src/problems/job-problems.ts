@@ -32,10 +32,12 @@ import {
 } from "@steppe/structs";
 
 import { allocationProblems, currentAllocations } from "../handlers/allocations/allocation-problems.js";
+import { crashingUntil } from "../handlers/allocations/crash.js";
 import { allRun, hasStoppedCrashing } from "../handlers/jobs/job-health.js";
 import { ownDeployments } from "../handlers/jobs/job-reads.js";
 import { healthIn, problemFacts } from "../handlers/jobs/job-statuses.js";
 import { finding, shellWord } from "../finding.js";
+import { hasRecoveredSince } from "./excused-crashes.js";
 
 /** As long as a deployment waits for progress by default. */
 const START_MS_MAX = 10 * 60_000;
@@ -150,7 +152,10 @@ function examine(view: ReadView, job: Job, health: JobHealth, nowMs: number): Ve
   const facts = problemFacts(view, job, nowMs);
   const current = currentAllocations(facts.allocations);
   const problems = allocationProblems(facts);
-  const evidence = { ...facts, health, current, problems };
+  const success = deploymentsOf(view, job).findLast(({ Status }) => Status === DeploymentStatus.successful);
+  const byId = new Map(facts.allocations.map((alloc) => [alloc.ID, alloc]));
+  const previousOf = (alloc: Allocation): Allocation | undefined => byId.get(alloc.PreviousAllocation ?? "");
+  const evidence = { ...facts, health, current, problems, previousOf, successNs: success?.ModifyTime ?? 0 };
   const working = workingCopies(evidence);
   const withoutCopy = groupsDown(job, current, working);
   const found = causeOf(view, evidence);
@@ -171,19 +176,42 @@ function examine(view: ReadView, job: Job, health: JobHealth, nowMs: number): Ve
 }
 
 /** A deployment's verdict, and a crash for ten minutes, are also listed for a copy that serves again. */
-function workingCopies({ allocations, current, problems, isSilent, nowMs }: Evidence): Allocation[] {
+function workingCopies(evidence: Evidence): Allocation[] {
+  const { current, problems, previousOf, isSilent, nowMs } = evidence;
   const kinds = new Map(problems.map(({ AllocID, Kind }) => [AllocID, Kind]));
-  const byId = new Map(allocations.map((alloc) => [alloc.ID, alloc]));
   return current.filter((alloc) => {
     const kind = kinds.get(alloc.ID);
     if (!isFullyRunning(alloc) || isUnproven(alloc)) return false;
-    if (kind === undefined) return true;
+    if (kind === undefined || (kind === "restarting" && isExcused(evidence, alloc))) return true;
     if (!isServing(alloc) || isSilent?.(alloc.NodeID)) return false;
-    const attempts = [alloc, byId.get(alloc.PreviousAllocation ?? "") ?? alloc];
+    const attempts = [alloc, previousOf(alloc) ?? alloc];
     return kind === "restarting"
       ? hasStoppedCrashing({ allocations: attempts, current: [alloc], nowMs })
       : kind === "unhealthy";
   });
+}
+
+/** Whether a deployment has succeeded since the copy's last crash, and the copy works. */
+function isExcused({ previousOf, successNs, nowMs }: Evidence, alloc: Allocation): boolean {
+  return isFullyRunning(alloc) && !isUnproven(alloc) && hasRecoveredSince(alloc, previousOf(alloc), successNs, nowMs);
+}
+
+/** Whether the crashes that the job's health still counts are an earlier version's, or are excused. */
+function areCrashesOver(evidence: Evidence): boolean {
+  const { job, allocations, current, previousOf, nowMs } = evidence;
+  // The allocations of a corrected version inherit the count of failures, or after an update in place the failures.
+  const versions = new Set(current.map(({ Job }) => Job.Version));
+  if (!lastFailure(allocations.filter(({ Job }) => versions.has(Job.Version)))) return true;
+  const crashed = current.filter(
+    (alloc) => alloc.ClientStatus === "failed" || crashingUntil(alloc) > nowMs * NS_PER_MS,
+  );
+  if (crashed.every((alloc) => isExcused(evidence, alloc))) return true;
+  const submitNs = job.SubmitTime ?? 0;
+  return (
+    allRun(current) &&
+    (lastFailure(allocations)?.Time ?? 0) < submitNs &&
+    crashed.every((alloc) => hasRecoveredSince(alloc, previousOf(alloc), submitNs, nowMs))
+  );
 }
 
 const isUpdatedInPlace = ({ Job, CreateIndex }: Allocation): boolean => Job.JobModifyIndex > CreateIndex;
@@ -320,6 +348,9 @@ interface Evidence extends ReturnType<typeof problemFacts> {
   readonly health: JobHealth;
   readonly current: readonly Allocation[];
   readonly problems: readonly AllocationProblem[];
+  readonly previousOf: (alloc: Allocation) => Allocation | undefined;
+  /** When the job's last successful deployment has ended, or 0. */
+  readonly successNs: number;
 }
 
 /** Undefined while all that is wrong may be an ordinary start. */
@@ -336,12 +367,7 @@ function causeOf(view: ReadView, evidence: Evidence): Cause | undefined {
   const byId = new Map(current.map((alloc) => [alloc.ID, alloc]));
   const lasting = problems.filter((problem) => !isOrdinaryStart(job, problem, byId.get(problem.AllocID), ageMs));
   const other = lasting.find(({ Kind }) => Kind !== "restarting");
-  const crashNs = lastFailure(evidence.allocations)?.Time ?? 0;
-  // The allocations of a corrected version inherit the count of failures, or after an update in place the failures.
-  const versions = new Set(current.map(({ Job }) => Job.Version));
-  const isInherited = !lastFailure(evidence.allocations.filter(({ Job }) => versions.has(Job.Version)));
-  const isCorrected = isInherited || (allRun(current) && crashNs < (job.SubmitTime ?? 0));
-  const isCrashing = health.State === JobHealthState.crashing && !isCorrected;
+  const isCrashing = health.State === JobHealthState.crashing && !areCrashesOver(evidence);
   if (isCrashing && !hasStoppedCrashing(evidence)) return { Summary: CAUSES.restarting };
   if (other) return { Summary: CAUSES[other.Kind] };
   const evaluations = view.byIndex("evaluations", "byJob", jobKey(job.Namespace, job.ID));

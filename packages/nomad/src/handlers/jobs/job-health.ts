@@ -48,7 +48,7 @@ export interface JobFacts extends ProblemFacts {
 }
 
 /** A job counts as crashing for ten minutes after a crash. After this time it may already have recovered. */
-const CRASH_FADES_NS = 60e9;
+export const CRASH_FADES_NS = 60e9;
 
 type Finding = readonly [state: JobHealthState, description: string];
 
