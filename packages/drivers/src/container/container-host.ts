@@ -289,6 +289,7 @@ export class ContainerHost {
       removeAborted: async () => {
         if ((await this.#findDirectories(engine))?.hasContainerdStore) await removeAbortedPulls(engine);
       },
+      hasClassicStore: async () => (await this.#findDirectories(engine))?.hasContainerdStore === false,
       removeUnused: async (keptIds) => (await cleaner?.removeForRoom(engine, keptIds)) ?? false,
       thresholds,
       clock,

@@ -4,6 +4,7 @@ import { type Clock, errorMessage, inBackground, pause } from "@steppe/shared";
 
 import { errors } from "../contract/errors.js";
 import type { DiskThresholds } from "../contract/image-source.js";
+import { EXPANSION_BYTES_MAX } from "./zstd-expansion.js";
 
 const MIB = 1024 * 1024;
 const CHECK_INTERVAL_MS = 10;
@@ -14,7 +15,11 @@ const WAIT_INTERVAL_MS = 250;
  * compressed sizes nor the rate of the writes predict this amount.
  */
 const OVERRUN_BYTES_MAX = 256 * MIB;
-/** The engine does not report when it has ended an aborted transfer and deleted its files. */
+/** The part of the overrun that is for the buffers. A zstd layer can need more, which is a pull's `extraBytes`. */
+const BUFFERED_BYTES = 160 * MIB;
+/** A pull's layers are examined once the disk is this close to the limit that the worst layer would need. */
+const EXAMINE_WITHIN_BYTES = 2048 * MIB;
+/** The engine does not report when it has ended an aborted transfer. This is the time for each `BUFFERED_BYTES`. */
 const WIND_DOWN_MS = 5000;
 const NEVER = new AbortController().signal;
 /** The cause may have been another writer, so a shortage is trusted for longer only when it has repeated. */
@@ -30,6 +35,8 @@ export interface Transfer {
   readonly neededBytes?: number;
   /** A pull is unpacked without a known size. It can be aborted and begun again, to let other transfers finish. */
   readonly isPull?: boolean;
+  /** Of a pull: what the classic image store may unpack from its buffer. It can cost a download, and never rejects. */
+  readonly findExpansion?: ((signal: AbortSignal) => Promise<number>) | undefined;
   /** No task waits for the image, so a refusal takes nothing down. */
   readonly isForRelease?: boolean | undefined;
   /** The IDs of the images whose layers `neededBytes` relies on. */
@@ -44,6 +51,7 @@ export interface ImageSpaceOptions {
   readonly removeUnused: (keptIds: readonly string[]) => Promise<boolean>;
   /** Removes what the engine keeps of aborted transfers. That would break a running one. */
   readonly removeAborted?: () => Promise<void>;
+  readonly hasClassicStore?: () => Promise<boolean>;
   readonly measure?: (directory: string) => Promise<{ total: number; available: number }>;
   readonly clock: Clock;
 }
@@ -53,7 +61,7 @@ interface Room {
   readonly freeBytes: number;
   /** What a transfer must be expected to leave free. */
   readonly marginBytes: number;
-  /** The transfer is aborted when less than this is free. */
+  /** The transfer is aborted when less than this and its `extraBytes` are free. */
   readonly limitBytes: number;
   /** See `OVERRUN_BYTES_MAX`. It is less on a node that keeps less free. */
   readonly overrunBytes: number;
@@ -62,6 +70,11 @@ interface Room {
 /** A transfer that waits, runs or winds down. */
 interface Claim extends Transfer {
   isWriting: boolean;
+  /** What the engine may write beyond the usual overrun. Until the layers have been examined, the most possible. */
+  extraBytes: number;
+  isExamined: boolean;
+  /** Finds `extraBytes`, at its first call. */
+  readonly examine: () => Promise<void>;
 }
 
 /** A transfer that has run out of space, and how much it had by then. */
@@ -71,7 +84,34 @@ interface Shortage {
   readonly lastsMs: number;
 }
 
+const extraBytesFor = (expansionBytes: number): number => Math.max(0, expansionBytes - BUFFERED_BYTES);
+
+function claimFor(transfer: Transfer, ended: AbortSignal): Claim {
+  const { findExpansion } = transfer;
+  let examination: Promise<void> | undefined;
+  const examine = async (): Promise<void> => {
+    if (claim.isExamined || !findExpansion) return;
+    claim.extraBytes = extraBytesFor(await findExpansion(ended));
+    claim.isExamined = true;
+  };
+  const claim: Claim = {
+    ...transfer,
+    isWriting: false,
+    extraBytes: findExpansion ? extraBytesFor(EXPANSION_BYTES_MAX) : 0,
+    isExamined: !findExpansion,
+    examine: () => (examination ??= examine()),
+  };
+  return claim;
+}
+
 const megabytes = (bytes: number): string => `${Math.round(bytes / MIB)} MB`;
+
+function describeNeed({ neededBytes = 0, extraBytes, isPull }: Claim, learnedBytes: number): string {
+  if (learnedBytes > neededBytes) return `the last attempt has needed more than ${megabytes(learnedBytes)}`;
+  if (extraBytes > 0)
+    return `the engine could not be stopped while it unpacks up to ${megabytes(extraBytes + BUFFERED_BYTES)} of a zstd layer`;
+  return isPull ? "the size of a pull is not known in advance" : `the load needs ${megabytes(neededBytes)}`;
+}
 
 export class ImageSpace {
   readonly #shortages = new Map<string, Shortage>();
@@ -84,21 +124,39 @@ export class ImageSpace {
 
   /** Runs `fetch` if the disk has room, and aborts its signal before the disk is full. @throws `noRoomForImage` */
   async guard<T>(transfer: Transfer, fetch: (signal: AbortSignal) => Promise<T>): Promise<T> {
-    const claim = { ...transfer, isWriting: false };
+    const ended = new AbortController();
+    const claim = claimFor(transfer, ended.signal);
     this.#claims.add(claim);
     try {
+      if (!claim.isExamined) await this.#examineIfShort(claim);
       for (;;) {
         await this.#waitForOthers(claim);
         const finished = await this.#attempt(claim, fetch);
         if (finished) return finished.result;
+        await claim.examine();
         await this.#windDown(claim);
       }
     } finally {
+      ended.abort();
       inBackground(this.#windDown(claim).finally(() => this.#claims.delete(claim)));
     }
   }
 
-  /** Undefined if the transfer was aborted to leave the room to others. After any abort, `isWriting` stays set. */
+  /** With plenty of room, the worst case costs nothing, and the registry gets no additional request. */
+  async #examineIfShort(claim: Claim): Promise<void> {
+    const room = await this.#findRoom(claim);
+    if (!room || !(await this.options.hasClassicStore?.())) {
+      Object.assign(claim, { extraBytes: 0, isExamined: true });
+      return;
+    }
+    const wantedBytes = room.marginBytes + claim.extraBytes + this.#bytesOfOthers(claim, room) + EXAMINE_WITHIN_BYTES;
+    if (room.freeBytes < wantedBytes || this.#shortages.has(claim.subject ?? claim.image)) await claim.examine();
+  }
+
+  /**
+   * Undefined if the transfer was aborted to leave the room to others, or for a worst case that may not apply to it.
+   * After any abort, `isWriting` stays set.
+   */
   async #attempt<T>(claim: Claim, fetch: (signal: AbortSignal) => Promise<T>): Promise<{ result: T } | undefined> {
     const { image, subject = image } = claim;
     const room = await this.#makeRoom(claim);
@@ -112,8 +170,8 @@ export class ImageSpace {
     } catch (error) {
       lacksRoom = full.signal.aborted || ENGINE_LACKS_SPACE.test(errorMessage(error));
       if (!lacksRoom) throw error;
-      if (full.signal.aborted && (await watch) === "shared") return undefined;
-      if (room) this.#recordShortage(subject, room);
+      if (full.signal.aborted && (await watch) === "again") return undefined;
+      if (room) this.#recordShortage(subject, room.freeBytes - room.limitBytes - claim.extraBytes);
       const reason =
         room && full.signal.aborted
           ? `it was stopped before it filled the disk of ${room.directory}, which had ${megabytes(room.freeBytes)} free`
@@ -129,7 +187,7 @@ export class ImageSpace {
   /** The last transfer that stops writing removes the files of all aborted ones. */
   async #windDown(claim: Claim): Promise<void> {
     if (claim.isWriting) {
-      await pause(this.options.clock, WIND_DOWN_MS, NEVER);
+      await pause(this.options.clock, Math.ceil(WIND_DOWN_MS * (1 + claim.extraBytes / BUFFERED_BYTES)), NEVER);
       claim.isWriting = false;
       this.#hasAborted = true;
     }
@@ -142,8 +200,9 @@ export class ImageSpace {
   #bytesOfOthers(claim: Claim, { overrunBytes }: Room): number {
     if (!claim.isPull) return 0;
     const claims = [...this.#claims];
-    const earlierPulls = claims.filter(({ isPull }) => isPull).indexOf(claim);
-    return claims.reduce((sum, { neededBytes = 0 }) => sum + neededBytes, earlierPulls * overrunBytes);
+    const earlierPulls = claims.slice(0, claims.indexOf(claim)).filter(({ isPull }) => isPull);
+    const pullBytes = earlierPulls.reduce((sum, { extraBytes }) => sum + overrunBytes + extraBytes, 0);
+    return claims.reduce((sum, { neededBytes = 0 }) => sum + neededBytes, pullBytes);
   }
 
   #bytesOfEarlierLoads(claim: Claim): number {
@@ -155,29 +214,25 @@ export class ImageSpace {
     while (this.#claims.size > 1) {
       const room = await this.#findRoom(claim);
       const othersBytes = room && (claim.isPull ? this.#bytesOfOthers(claim, room) : this.#bytesOfEarlierLoads(claim));
-      if (!othersBytes || room.marginBytes + othersBytes + (claim.neededBytes ?? 0) <= room.freeBytes) return;
+      const ownBytes = (claim.neededBytes ?? 0) + claim.extraBytes;
+      if (!othersBytes || room.marginBytes + othersBytes + ownBytes <= room.freeBytes) return;
       await pause(this.options.clock, WAIT_INTERVAL_MS, NEVER);
     }
   }
 
-  async #makeRoom(transfer: Transfer): Promise<Room | undefined> {
-    const { image, subject = image, neededBytes: estimate = 0 } = transfer;
+  async #makeRoom(transfer: Claim): Promise<Room | undefined> {
+    const { image, subject = image, neededBytes: estimate = 0, extraBytes } = transfer;
     const last = this.#shortages.get(subject);
     const learned = last && this.options.clock.monotonicMs() - last.atMs < last.lastsMs ? last.bytes : 0;
     const neededBytes = Math.max(estimate, learned);
     for (;;) {
       const room = await this.#findRoom(transfer);
-      if (!room || neededBytes + room.marginBytes <= room.freeBytes) return room;
+      if (!room || neededBytes + extraBytes + room.marginBytes <= room.freeBytes) return room;
       // A transfer that waits has made its estimate already.
       if (await this.options.removeUnused([...this.#claims].flatMap(({ baseIds = [] }) => baseIds))) continue;
-      const need =
-        learned > estimate
-          ? `the last attempt has needed more than ${megabytes(learned)}`
-          : transfer.isPull
-            ? "the size of a pull is not known in advance"
-            : `the load needs ${megabytes(estimate)}`;
+      const need = describeNeed(transfer, learned);
       const disk = `the disk of ${room.directory} has ${megabytes(room.freeBytes)} free`;
-      const reason = `${need}, ${disk}, and ${megabytes(room.marginBytes)} must stay free for the running tasks`;
+      const reason = `${need}, ${disk}, and ${megabytes(room.marginBytes + extraBytes)} must stay free for the running tasks`;
       throw errors.noRoomForImage({ image, reason });
     }
   }
@@ -200,32 +255,34 @@ export class ImageSpace {
     return { ...room, limitBytes, marginBytes: Math.max(marginBytes, limitBytes + critical) };
   }
 
-  /** After an abort, resolves with whether the transfer has had the room to itself. */
+  /** After an abort, resolves with whether the transfer may fit if it begins again. */
   async #watch(
     claim: Claim,
     room: Room,
     full: AbortController,
     ended: AbortSignal,
-  ): Promise<"alone" | "shared" | undefined> {
+  ): Promise<"final" | "again" | undefined> {
     while (!ended.aborted) {
       const space = await this.#measure(room.directory);
       const othersBytes = this.#bytesOfOthers(claim, room);
-      if (space && space.available < room.limitBytes + othersBytes) {
+      const spareBytes = (space?.available ?? Infinity) - room.limitBytes - claim.extraBytes - othersBytes;
+      if (spareBytes < EXAMINE_WITHIN_BYTES && !claim.isExamined) inBackground(claim.examine());
+      if (spareBytes < 0) {
         full.abort(new Error("the disk is nearly full"));
-        return othersBytes > 0 ? "shared" : "alone";
+        return othersBytes > 0 || !claim.isExamined ? "again" : "final";
       }
       await pause(this.options.clock, CHECK_INTERVAL_MS, ended);
     }
     return undefined;
   }
 
-  #recordShortage(subject: string, { freeBytes, limitBytes }: Room): void {
+  #recordShortage(subject: string, bytes: number): void {
     const { first, factor, max } = SHORTAGE_MS;
     const [last, atMs] = [this.#shortages.get(subject), this.options.clock.monotonicMs()];
     const lastsMs = last && atMs - last.atMs < 2 * max ? Math.min(last.lastsMs * factor, max) : first;
     const [oldest = ""] = this.#shortages.keys();
     if (this.#shortages.size >= SHORTAGES_MAX) this.#shortages.delete(oldest);
-    this.#shortages.set(subject, { bytes: freeBytes - limitBytes, atMs, lastsMs });
+    this.#shortages.set(subject, { bytes, atMs, lastsMs });
   }
 
   #measure(directory: string): Promise<{ total: number; available: number } | undefined> {

@@ -18,6 +18,7 @@ import { type ImageCleaner, RELEASE } from "./image-cleaner.js";
 import { type ImageDetails, inspectImage, parseReference, repositoryOf } from "./image-details.js";
 import { hasOwnLogin } from "./image-owners.js";
 import type { ImageSpace } from "./image-space.js";
+import { LayerExpansions } from "./layer-expansions.js";
 import { proofByRegistry } from "./registry-proof.js";
 import { isIngress, tenantOf } from "./tenants.js";
 
@@ -67,6 +68,7 @@ export class Images {
   readonly #clock: Clock;
   readonly #cleaner: ImageCleaner | undefined;
   readonly #pulls = new Map<string, Promise<void>>();
+  readonly #expansions: LayerExpansions;
 
   constructor(
     engine: Engine,
@@ -79,6 +81,7 @@ export class Images {
     this.#engine = engine;
     this.#cleaner = cleaner;
     this.#clock = clock;
+    this.#expansions = new LayerExpansions(engine, clock, source?.sendToRegistry);
   }
 
   /** Resolves with the image's ID. @throws `imageFailed`, which is recoverable, or `noRoomForImage` */
@@ -161,7 +164,9 @@ export class Images {
     let pull = this.#pulls.get(key);
     if (pull === undefined) {
       const acquire = (full?: AbortSignal): Promise<void> => this.#acquire(request, name, tag, known, full);
-      const transfer = { image: request.image, isPull: true, isForRelease: request.allocationId === RELEASE };
+      const findExpansion = libpod ? undefined : (ended: AbortSignal) => this.#expansions.largestOf(request, ended);
+      const isForRelease = request.allocationId === RELEASE;
+      const transfer = { image: request.image, isPull: true, isForRelease, findExpansion };
       pull = (this.space?.guard(transfer, acquire) ?? acquire()).finally(() => this.#pulls.delete(key));
       this.#pulls.set(key, pull);
     }

@@ -1,0 +1,102 @@
+// Reads an image's zstd layers from its registry, and stores none of them, to learn how early its pull must be aborted.
+import { json } from "node:stream/consumers";
+
+import type { Clock } from "@steppe/shared";
+
+import type { Engine } from "../engine/engine.js";
+import { LAYER_BYTES_MAX } from "./content-digests.js";
+import { inspectImage, parseReference, repositoryOf } from "./image-details.js";
+import {
+  checked,
+  DOCUMENT_BYTES_MAX,
+  type Manifest,
+  PLATFORMS_MAX,
+  type PulledImage,
+  Repository,
+} from "./repository.js";
+import { EXPANSION_BYTES_MAX, largestExpansion } from "./zstd-expansion.js";
+
+const CACHED_LAYERS_MAX = 1000;
+
+interface Pull extends Pick<PulledImage, "credentials" | "timeoutMs"> {
+  readonly image: string;
+  /** The engine's pull is repeated without the credentials if it fails. */
+  readonly softFail: boolean;
+}
+
+interface Listing {
+  readonly repository: Repository;
+  readonly layers: NonNullable<Manifest["layers"]>;
+}
+
+export class LayerExpansions {
+  /** By repository and digest, so that one registry cannot speak for another's layer. */
+  readonly #cache = new Map<string, number>();
+
+  constructor(
+    private readonly engine: Engine,
+    private readonly clock: Clock,
+    private readonly send: PulledImage["send"],
+  ) {}
+
+  /**
+   * The `largestExpansion` of the image's layers. Without a manifest it is 0: the engine may have a proxy that the
+   * agent lacks, and the worst case would then refuse ordinary images that fit.
+   */
+  async largestOf(pull: Pull, ended: AbortSignal): Promise<number> {
+    const endMs = this.clock.monotonicMs() + pull.timeoutMs;
+    const isOver = (): boolean => ended.aborted || this.clock.monotonicMs() >= endMs;
+    const list = (credentials: Pull["credentials"]): Promise<Listing | undefined> =>
+      this.#list({ ...pull, credentials }).catch(() => undefined);
+    const listing =
+      (await list(pull.credentials)) ?? (pull.softFail && pull.credentials ? await list(undefined) : undefined);
+    if (!listing) return 0;
+    let largest = 0;
+    for (const { digest, mediaType } of listing.layers) {
+      const key = `${repositoryOf(parseReference(pull.image).name)}@${digest}`;
+      // The engine goes by a layer's first bytes, so the media type counts only if they cannot be read.
+      const assumed = /zstd$/.test(String(mediaType)) ? EXPANSION_BYTES_MAX : 0;
+      const bytes = this.#cache.get(key) ?? (await read(listing.repository, digest, isOver).catch(() => undefined));
+      if (bytes !== undefined) this.#remember(key, bytes);
+      largest = Math.max(largest, bytes ?? assumed);
+    }
+    return largest;
+  }
+
+  /** The layers that the engine may unpack. It unpacks none of an image that it has. */
+  async #list({ image, credentials, timeoutMs }: Pull): Promise<Listing> {
+    const { engine, send } = this;
+    const { name, tag } = parseReference(image);
+    const repository = new Repository({ engine, send, name, tag, credentials, timeoutMs, skipsVerification: false });
+    await repository.connect();
+    const manifestOf = async (reference: string): Promise<Manifest> =>
+      (await json(await repository.get(`manifests/${reference}`, DOCUMENT_BYTES_MAX))) as Manifest;
+    const top = await manifestOf(encodeURIComponent(tag));
+    const { Arch } = await engine.json<{ Arch?: string }>({ path: "/version" });
+    const platforms = top.manifests?.filter(({ platform }) => (platform?.architecture ?? Arch) === Arch);
+    let layers: Listing["layers"] = [];
+    for (const platform of platforms?.slice(0, PLATFORMS_MAX) ?? [undefined]) {
+      const { config, layers: own = [] } = platform ? await manifestOf(checked(platform.digest)) : top;
+      if (await inspectImage(engine, checked(config?.digest))) continue;
+      layers = layers.concat(own.map((layer) => ({ ...layer, digest: checked(layer.digest) })));
+    }
+    return { repository, layers };
+  }
+
+  #remember(key: string, bytes: number): void {
+    const [oldest = ""] = this.#cache.keys();
+    this.#cache.set(key, bytes);
+    if (this.#cache.size > CACHED_LAYERS_MAX) this.#cache.delete(oldest);
+  }
+}
+
+async function read(repository: Repository, digest: string, isOver: () => boolean): Promise<number | undefined> {
+  if (isOver()) return undefined;
+  async function* chunks(): AsyncGenerator<Buffer> {
+    for await (const chunk of await repository.get(`blobs/${digest}`, LAYER_BYTES_MAX)) {
+      if (isOver()) throw new Error("the layer is no longer needed");
+      yield chunk as Buffer;
+    }
+  }
+  return await largestExpansion(chunks());
+}

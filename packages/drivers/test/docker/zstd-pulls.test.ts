@@ -1,0 +1,157 @@
+// Docker's classic image store unpacks up to 1 GB of a zstd layer after an abort. The test is engine and registry.
+import { Readable } from "node:stream";
+import { gzipSync } from "node:zlib";
+
+import { afterEach, describe, expect, test } from "@jest/globals";
+
+import { digestOf, layerOf } from "../../../../test/support/images/archives.js";
+import { until } from "../../../../test/support/until.js";
+import { ManualClock } from "../../../shared/test/manual-clock.js";
+import { ImageAccess } from "../../src/container/image-access.js";
+import { ImageSpace } from "../../src/container/image-space.js";
+import { Images } from "../../src/container/images.js";
+import { largestExpansion } from "../../src/container/zstd-expansion.js";
+import { Engine } from "../../src/engine/engine.js";
+import { closeStandIns, startStandIn } from "./engine-stand-in.js";
+
+afterEach(closeStandIns);
+
+const MIB = 1024 * 1024;
+const BLOCK_BYTES = 128 * 1024;
+const CONFIG = digestOf(Buffer.from("config"));
+
+/** RFC 8878, section 3.1.1.2. */
+function block(type: number, size: number, content: Buffer, isLast = false): Buffer {
+  const header = Buffer.alloc(3);
+  header.writeUIntLE(size * 8 + type * 2 + Number(isLast), 0, 3);
+  return Buffer.concat([header, content]);
+}
+const zeros = (mb: number): Buffer[] => Array(mb * 8).fill(block(1, BLOCK_BYTES, Buffer.of(0)));
+const noise = (bytes: number): Buffer => block(0, bytes, layerOf("noise", bytes));
+/** By default with the header and the checksum that `zstd` writes to a pipe. */
+const frame = (blocks: Buffer[], header = "0458", checksum = "01020304"): Buffer =>
+  Buffer.concat([
+    Buffer.from(`28b52ffd${header}`, "hex"),
+    ...blocks,
+    block(0, 0, Buffer.of(), true),
+    Buffer.from(checksum, "hex"),
+  ]);
+
+const ZEROS = frame(zeros(1500));
+const ORDINARY = frame([noise(100_000), ...zeros(20)]);
+
+describe("the largest expansion", () => {
+  const SKIPPABLE = Buffer.from("5a2a4d1803000000010203", "hex");
+  test.each([
+    ["gzip", gzipSync(Buffer.alloc(MIB)), 0],
+    ["a run that fits into the buffer", frame(zeros(400)), 400],
+    ["a longer run", ZEROS, 1280],
+    ["runs that are far apart", frame([...zeros(300), noise(50_000), ...zeros(200)]), 300],
+    ["compressed blocks", frame(Array(80).fill(block(2, 9, Buffer.alloc(9)))), 10],
+    [
+      "runs in frames with other headers",
+      Buffer.concat([SKIPPABLE, frame(zeros(1), "2005", ""), frame(zeros(2)), frame(zeros(4), "8158070a0b0c0d", "")]),
+      7,
+    ],
+  ])("of %s does not depend on the chunks", async (_, layer, mb) => {
+    for (const size of [5, 4096]) {
+      const chunks = Array.from({ length: Math.ceil(layer.length / size) }, (_, at) =>
+        layer.subarray(at * size, (at + 1) * size),
+      );
+      expect(Math.round((await largestExpansion(Readable.from(chunks))) / MIB)).toBe(mb);
+    }
+  });
+});
+
+async function startNode(layer: Buffer, freeMB: number, { isClassic = true, hasImage = false } = {}) {
+  const node = { freeMB, pulls: 0, isPulling: false, reads: [] as string[], missing: /^$/, looks: 0 };
+  const endpoint = await startStandIn(({ method, path }, response) => {
+    if (method !== "POST") return void response.writeHead(hasImage && path.includes("sha256") ? 200 : 404).end("{}");
+    Object.assign(node, { pulls: node.pulls + 1, isPulling: true });
+    response.on("close", () => (node.isPulling = false));
+  });
+  const layers = [{ digest: digestOf(layer), mediaType: "application/vnd.oci.image.layer.v1.tar+zstd" }];
+  const manifest = Buffer.from(JSON.stringify({ config: { digest: CONFIG }, layers }));
+  const index = Buffer.from(JSON.stringify({ manifests: [{ digest: digestOf(manifest) }] }));
+  const sendToRegistry = ({ pathname }: URL) => {
+    node.reads.push(pathname);
+    const body = Readable.from([pathname.includes("blobs") ? layer : pathname.endsWith("/1") ? index : manifest]);
+    return Promise.resolve({ status: node.missing.test(pathname) ? 503 : 200, headers: {}, body });
+  };
+  const [engine, clock] = [new Engine(endpoint), new ManualClock()];
+  const space = new ImageSpace({
+    directory: () => Promise.resolve("/var/lib/docker"),
+    thresholds: () => ({ minFree: 2048 * MIB, critical: 32 * MIB }),
+    measure: () => (node.looks++, Promise.resolve({ total: 40_960 * MIB, available: node.freeMB * MIB })),
+    hasClassicStore: () => Promise.resolve(isClassic),
+    removeUnused: () => Promise.resolve(false),
+    clock,
+  });
+  const images = new Images(engine, clock, undefined, new ImageAccess(engine, clock), { sendToRegistry }, space);
+  const request = { image: "127.0.0.1:1/app:1", timeoutMs: 3_600_000, notify: () => undefined };
+  const waitFor = (condition: () => boolean) => until(async () => condition() || void (await clock.pass(500)));
+  return Object.assign(node, {
+    waitFor,
+    /** Resolves with the error, or when the engine has the request. `ended` then has the later error. */
+    async pull(): Promise<{ refusal?: string; ended: Promise<string> }> {
+      let refusal: string | undefined;
+      const ended = images.ensure({ ...request, signal: new AbortController().signal }).catch(String);
+      void ended.then((error) => (refusal = error));
+      await until(() => refusal ?? node.isPulling);
+      return { refusal, ended };
+    },
+    async shrinkTo(mb: number): Promise<void> {
+      const looks = node.looks;
+      node.freeMB = mb;
+      await waitFor(() => node.looks > looks + 1 || !node.isPulling);
+    },
+  });
+}
+
+test("a layer of zeros does not reach the engine if its buffer could fill the disk, and is read once", async () => {
+  const node = await startNode(ZEROS, 600);
+  for (const _attempt of [1, 2])
+    expect((await node.pull()).refusal).toMatch(/up to 1280 MB of a zstd layer.*600 MB free, and 1408 MB must stay/);
+  expect([node.pulls, node.reads.filter((path) => path.includes("blobs")).length]).toEqual([0, 1]);
+});
+
+test.each([2000, 20_000])("with %d MB free, its pull is aborted while that buffer still fits", async (freeMB) => {
+  const node = await startNode(ZEROS, freeMB);
+  const { ended } = await node.pull();
+  await node.shrinkTo(1400);
+  await until(() => node.reads.some((path) => path.includes("blobs")));
+  expect(node.isPulling).toBe(true);
+  await node.shrinkTo(1350);
+  expect(await ended).toContain("stopped before it filled the disk");
+});
+
+test.each([
+  ["an ordinary zstd layer", ORDINARY, {}],
+  ["a gzip layer, whatever its media type", gzipSync("layer"), {}],
+  ["an image that the engine has", ZEROS, { hasImage: true }],
+  ["the containerd store", ZEROS, { isClassic: false }],
+])("the usual limit applies to %s", async (_, layer, options) => {
+  const node = await startNode(layer, 600, options);
+  const { refusal, ended } = await node.pull();
+  await node.shrinkTo(260);
+  expect([refusal, node.isPulling]).toEqual([undefined, true]);
+  await node.shrinkTo(250);
+  expect(await ended).toContain("stopped before it filled the disk");
+});
+
+test("with plenty of room the registry gets no request, and a sudden shortage only repeats the pull", async () => {
+  const node = await startNode(ORDINARY, 20_000);
+  await node.pull();
+  await node.shrinkTo(4000);
+  expect(node.reads).toEqual([]);
+  node.freeMB = 600;
+  await node.waitFor(() => node.pulls === 2);
+});
+
+test("a zstd layer that cannot be read counts as the worst, but a manifest that cannot be read stops no pull", async () => {
+  const node = await startNode(ORDINARY, 600);
+  node.missing = /blobs/;
+  expect((await node.pull()).refusal).toContain("of a zstd layer");
+  node.missing = /manifests/;
+  expect((await node.pull()).refusal).toBeUndefined();
+});
