@@ -34,6 +34,8 @@ import { ResolverProcess } from "./resolver-process.js";
 const REWRITE_AFTER_MS = 10_000;
 const RESOLVER_RESTART_MS = 1000;
 const SWITCH_RETRY_MS = 500;
+/** Each attempt at a postponed reload makes new connections wait. */
+const POSTPONED_RETRY_MS = 10_000;
 const PROBE_INTERVAL_MS = 1000;
 
 /** Keeps the files of the ingress job's proxy up to date. Without the agent or the servers, it serves the last ones. */
@@ -89,6 +91,8 @@ class HttpsHook implements TaskHook {
   #isPrepared = false;
   /** The proxy is about to exit, and gets no new configuration. */
   #isExiting = false;
+  /** Set while the record has a configuration that the running proxy has not been given. By the monotonic clock. */
+  #reloadAtMs: number | undefined;
   #routes: IngressRoutes = { Routes: [] };
   #dead: ReadonlySet<string> = new Set();
   /** The contents that this agent has written, by path. */
@@ -143,7 +147,8 @@ class HttpsHook implements TaskHook {
     while (this.#ports.isBusy) await this.#ports.idle();
     const others = [...this.#active].filter((hook) => hook !== this && !hook.#isExiting && hook.#context.running);
     const next = others.map((hook) => hook.#addresses).at(-1) ?? [];
-    await this.#ports.begin(this.#addresses, next);
+    const own = this.#reloadAtMs === undefined ? this.#addresses : (this.#given.value?.former?.addresses ?? []);
+    await this.#ports.beginExit(own, next);
   }
 
   async stop(reason: StopReason): Promise<void> {
@@ -219,13 +224,25 @@ class HttpsHook implements TaskHook {
     };
     // New connections may wait from the start of a switch, so all slow steps come before it.
     const prepared = prepare();
-    if (this.#context.running && (given !== before || isResumed))
-      await this.#ports.begin(given.former?.addresses ?? [], this.#addresses, prepared);
+    const mayLoad = await this.#beginReload(given, given !== before || isResumed, prepared);
     await prepared;
+    if (!mayLoad) return;
     // The configuration is last, because it refers to the others.
     await this.#writeFiles(new Map([[INGRESS_CONFIGURATION_FILE, this.#configurationText(given)]]));
     await this.#removeOthers(FILES.certificate(""), files);
     await this.#removeOthers(FILES.route(""), files);
+  }
+
+  /** Returns false while the reload is postponed. The proxy then gets only the other files. */
+  async #beginReload({ former }: Given, isNew: boolean, prepared: Promise<void>): Promise<boolean> {
+    const { clock } = this.#node;
+    if (!this.#context.running) this.#reloadAtMs = undefined;
+    else if (this.#reloadAtMs === undefined ? isNew : !this.#isExiting && clock.monotonicMs() >= this.#reloadAtMs) {
+      const hasBegun = await this.#ports.begin(former?.addresses ?? [], this.#addresses, prepared);
+      this.#reloadAtMs = hasBegun ? undefined : clock.monotonicMs() + POSTPONED_RETRY_MS;
+    }
+    if (this.#reloadAtMs !== undefined) this.#context.ensureAgain(this, SWITCH_RETRY_MS);
+    return this.#reloadAtMs === undefined;
   }
 
   async #writeFiles(files: ReadonlyMap<string, string>): Promise<void> {
@@ -268,8 +285,8 @@ class HttpsHook implements TaskHook {
     if (before?.routes) {
       const isUsable = running || this.#ports.hasAddresses(this.#addresses);
       if (isUsable && isDeepStrictEqual(before, { ...before, ...layout() })) return before;
-      if (running && !this.#ports.isBusy) await this.#ports.prepare();
-      if (running && (this.#ports.isBusy || this.#isExiting)) {
+      if (running && !this.#ports.isBusy && this.#reloadAtMs === undefined) await this.#ports.prepare();
+      if (running && (this.#ports.isBusy || this.#isExiting || this.#reloadAtMs !== undefined)) {
         this.#context.ensureAgain(this, SWITCH_RETRY_MS);
         return before;
       }

@@ -10,7 +10,8 @@
 // Where connections cannot be diverted, they wait until the configuration has ended.
 //
 // On an overloaded machine, each step of Caddy or of the agent can take many seconds. So a rule is a lease, which the
-// agent renews until it has seen the last old listener close.
+// agent renews until it has seen the last old listener close. A Caddy that hangs serves no call meanwhile, so no limit
+// in time ends a rule that its next step needs.
 import { type Clock, errorMessage, inBackground, type Logger, Mutex, pause } from "@steppe/shared";
 
 import { FAMILIES, type Family, familyOf } from "../../network/iptables.js";
@@ -33,7 +34,7 @@ const HANDSHAKE_MS = 1000;
 /** How long a rule outlasts its last renewal, and so an agent that dies. */
 const LEASE_MS = { hold: 8000, diversion: 23_000 };
 const RENEWALS_PER_LEASE = 4;
-/** No renewal extends a hold beyond this. Callers would time out, which is worse than what a reload loses. */
+/** Unless Caddy hangs, a longer hold would make callers time out, which is worse than what a reload loses. */
 const HOLD_MAX_MS = 15_000;
 /** The limits of the two waits in a hold. `totalMs` matters only while Caddy is slow or stalls. */
 const HOLD_LIMITS = {
@@ -45,6 +46,8 @@ const HOLD_LIMITS = {
 const BUSY_MAX_MS = 20_000;
 /** The limit of the wait for a reload, in which no connection is held. */
 const RELOAD_MAX_MS = 300_000;
+/** How long a wait can go on beyond its limit while Caddy hangs, and then after Caddy has run again. */
+const HANG_MS = { max: 3_600_000, after: 8000 };
 
 interface Switch {
   /** The addresses of the configurations that are to end. An unfinished switch passes its own on to the next. */
@@ -52,11 +55,13 @@ interface Switch {
   /** False if one of them has no addresses of its own, and so ends without a delay. */
   readonly drains: boolean;
   readonly to: OwnAddresses;
+  /** False for an exit, and if Caddy already has a configuration that it has yet to load. */
+  readonly canWait: boolean;
   readonly signal: AbortSignal;
 }
 
 /** A late hold is for a proxy that exits without a successor. */
-type Method = "diversion" | "hold" | "late hold" | "none";
+type Method = "diversion" | "hold" | "late hold" | "none" | "postponed";
 
 /** Moves a node's new connections from one configuration of Caddy to the next, in one proxy or between two. */
 export class PortSwitch {
@@ -119,10 +124,23 @@ export class PortSwitch {
   }
 
   /**
-   * Resolves when Caddy may be told to reload or to exit, and continues until `from` has ended. No connection waits for
-   * the caller's `preparation`, whose failure is the caller's to handle.
+   * Resolves with true when Caddy may be told to reload, and continues until `from` has ended. With false, the reload
+   * would lose calls, and the caller must try again later. No connection waits for the caller's `preparation`, whose
+   * failure is the caller's to handle.
    */
-  begin(from: OwnAddresses, to: OwnAddresses, preparation?: Promise<void>): Promise<void> {
+  begin(from: OwnAddresses, to: OwnAddresses, preparation?: Promise<void>): Promise<boolean> {
+    return this.#begin({ from, to, canWait: true }, preparation);
+  }
+
+  /** Resolves when Caddy may be told to exit. */
+  async beginExit(from: OwnAddresses, to: OwnAddresses): Promise<void> {
+    await this.#begin({ from, to, canWait: false });
+  }
+
+  #begin(
+    { from, to, canWait }: Pick<Switch, "from" | "to" | "canWait">,
+    preparation?: Promise<void>,
+  ): Promise<boolean> {
     this.#switchCount++;
     const prepared = preparation?.catch(() => undefined);
     return new Promise((onReady) => {
@@ -136,13 +154,13 @@ export class PortSwitch {
           from: [...new Set([...from, ...(unfinished?.from ?? [])])].filter((address) => !to.includes(address)),
           drains: from.length > 0 && unfinished?.drains !== false,
           to,
+          canWait: canWait && !unfinished,
           signal: stop.signal,
         };
         const started = this.#start(change);
         const done = started.then((method) => this.#finish(change, method));
         this.#last = { change, stop, done };
-        await started;
-        onReady();
+        onReady((await started) !== "postponed");
         inBackground(done);
         await pause(this.clock, BUSY_MAX_MS, stop.signal, done);
         this.#switchCount--;
@@ -191,14 +209,21 @@ export class PortSwitch {
       return "diversion";
     }
     // A hold that began only after the new listeners have opened would depend on the agent's speed.
+    const leaseEndMs = this.clock.monotonicMs() + LEASE_MS.hold;
     await this.#hold(change);
-    if (!drains) await this.#whileHolding(change, "handshakes");
-    return "hold";
+    if (drains) return "hold";
+    // This configuration ends without a delay, so Caddy must first have served the connections from before the hold.
+    const responds = proxyResponds(change.signal, HOLD_LIMITS.handshakes.totalMs);
+    await this.#whileHolding(change, "handshakes");
+    if (!change.canWait || ((await responds) && this.clock.monotonicMs() < leaseEndMs)) return "hold";
+    if (!change.signal.aborted)
+      this.logger.warn("https: the reload is postponed, because the proxy has not responded on 127.0.0.1:80 in time");
+    return "postponed";
   }
 
   async #finish(change: Switch, method: Method): Promise<void> {
     const hasEnded = (): Promise<boolean> => isComplete(change);
-    if (method === "diversion") await this.#until(change, hasEnded, RELOAD_MAX_MS);
+    if (method === "diversion") await this.#divertThroughReload(change);
     if (method === "hold") await this.#holdThroughReload(change);
     if (method === "late hold") {
       // The next proxy's start adds to the wait, so that begins as late as possible.
@@ -207,34 +232,71 @@ export class PortSwitch {
     }
     await this.#direct(change, undefined);
     // Another proxy can get the same addresses, and the next switch must not wait for that one.
-    if ((await hasEnded()) && this.#last?.change === change) this.#last = undefined;
+    if ((method === "postponed" || (await hasEnded())) && this.#last?.change === change) this.#last = undefined;
+  }
+
+  /** The operator may add a rule that forbids the diversion before Caddy has reloaded. */
+  async #divertThroughReload(change: Switch): Promise<void> {
+    await this.#awaitReload(change, async () => !this.#direction.to || (await isComplete(change)));
+    if (!this.#direction.to && !(await isComplete(change))) await this.#holdThroughLateReload(change);
   }
 
   async #holdThroughReload(change: Switch): Promise<void> {
-    const hasLoaded = (): Promise<boolean> => listensOn(change.to);
-    if (await this.#whileHolding(change, "reload")) return;
-    if (await hasLoaded()) return;
+    await this.#whileReloading(change);
+    if (change.signal.aborted || (await listensOn(change.to))) return;
     // Caddy may still reload, for example when the configuration is written again.
     await this.#direct(change, undefined);
-    if (await this.#until(change, hasLoaded, RELOAD_MAX_MS)) await this.#holdThroughDrain(change);
+    await this.#holdThroughLateReload(change);
+  }
+
+  async #holdThroughLateReload(change: Switch): Promise<void> {
+    if (await this.#awaitReload(change, () => listensOn(change.to))) await this.#holdThroughDrain(change);
   }
 
   async #holdThroughDrain(change: Switch): Promise<void> {
     await this.#hold(change);
-    await this.#whileHolding(change, "reload");
+    await this.#whileReloading(change);
   }
 
-  /** Returns whether the switch is complete. Caddy's progress is measured by its responses, because it can stall. */
-  async #whileHolding(change: Switch, wait: keyof typeof HOLD_LIMITS): Promise<boolean> {
+  /**
+   * If Caddy's next step can be to close the old listeners, the hold outlasts a hang. Connections would otherwise wait
+   * in the queues of those listeners, and be reset.
+   */
+  async #whileReloading(change: Switch): Promise<void> {
+    const noteDrain = async (): Promise<void> => {
+      if (!change.drains || (await listensOn(change.to))) this.#holdEndMs = Infinity;
+    };
+    const isOver = await this.#whileHolding(change, "reload", noteDrain);
+    if (!isOver && this.#holdEndMs === Infinity) await this.#throughHang(change, () => isComplete(change));
+  }
+
+  /** Returns false if `totalMs` has ended the wait. Caddy can stall, so its responses measure its progress. */
+  #whileHolding(change: Switch, wait: keyof typeof HOLD_LIMITS, onPoll?: () => Promise<void>): Promise<boolean> {
     const { respondingMs, totalMs } = HOLD_LIMITS[wait];
     let respondedMs = 0;
     const isOver = async (): Promise<boolean> => {
       if (respondedMs >= respondingMs || (await isComplete(change))) return true;
+      await onPoll?.();
       if (await proxyResponds(change.signal)) respondedMs += POLL_MS;
       return false;
     };
-    const limitMs = Math.min(totalMs, this.#holdEndMs - this.clock.monotonicMs());
-    return (await this.#until(change, isOver, limitMs)) && respondedMs < respondingMs;
+    return this.#until(change, isOver, Math.min(totalMs, this.#holdEndMs - this.clock.monotonicMs()));
+  }
+
+  async #awaitReload(change: Switch, condition: () => Promise<boolean>): Promise<boolean> {
+    return (await this.#until(change, condition, RELOAD_MAX_MS)) || (await this.#throughHang(change, condition));
+  }
+
+  /** Any end of one request shows that Caddy runs again or has exited, also if it is too slow for the usual probe. */
+  async #throughHang(change: Switch, condition: () => Promise<boolean>): Promise<boolean> {
+    if (change.signal.aborted) return false;
+    const ended = new AbortController();
+    let hangs = true;
+    const probe = proxyResponds(ended.signal, HANG_MS.max).then(() => (hangs = false));
+    await this.#until(change, async () => !hangs || (await condition()), HANG_MS.max);
+    ended.abort();
+    await probe;
+    return await this.#until(change, condition, HANG_MS.after);
   }
 
   #hold(change: Switch): Promise<void> {

@@ -12,10 +12,10 @@ const PROBE_TIMEOUT_MS = 500;
 export type OwnAddresses = readonly string[];
 
 /** A hold lets the loopback through. Any status will do. */
-export async function proxyResponds(signal: AbortSignal): Promise<boolean> {
+export async function proxyResponds(signal: AbortSignal, timeoutMs = PROBE_TIMEOUT_MS): Promise<boolean> {
   const request = {
     headers: { Connection: "close" },
-    timeoutMs: PROBE_TIMEOUT_MS,
+    timeoutMs,
     bytesMax: 1024,
     direct: true,
     signal,

@@ -83,6 +83,21 @@ unlessMissing(missingRoot ?? missingPrograms("caddy", "ss", "iptables")).describ
     await until(() => !isDirecting(), "the end of the switch");
   }
 
+  /** Returns a function that moves the agent's monotonic clock forward. */
+  async function useSkippingClock(): Promise<(ms: number) => void> {
+    let skippedMs = 0;
+    ports = new PortSwitch({ ...systemClock, monotonicMs: () => systemClock.monotonicMs() + skippedMs }, console);
+    await ports.prepare();
+    return (ms) => void (skippedMs += ms);
+  }
+
+  /** Resolves when the agent has renewed or removed its rule. */
+  async function nextRule(): Promise<void> {
+    const ruleEnd = () => /--date(?:start|stop) (\S+)/.exec(rules())?.[1];
+    const before = ruleEnd();
+    await until(() => before === undefined || ruleEnd() !== before, "the next rule");
+  }
+
   async function forbidDiversion(): Promise<void> {
     execFileSync("iptables", ["-A", ...RULE_WITH_ADDRESS]);
     await ports.prepare();
@@ -163,8 +178,82 @@ unlessMissing(missingRoot ?? missingPrograms("caddy", "ss", "iptables")).describ
     expect(isDirecting()).toBe(true);
   });
 
+  test("postpones a first reload if the agent has stalled for longer than its hold", async () => {
+    const skip = await useSkippingClock();
+    const to = await start([]);
+    const begun = ports.begin([], to);
+    await until(isDirecting, "the hold");
+    skip(9000);
+    expect(await begun).toBe(false);
+    expect(await ports.begin([], to)).toBe(true);
+  });
+
   // These wait for the limits.
   if (!IS_RELEASE) return;
+
+  test("postpones a first reload while Caddy hangs, and loses no call", async () => {
+    const to = await start([]);
+    const failures = await failuresDuring(async () => {
+      caddy.kill("SIGSTOP");
+      expect(await ports.begin([], to)).toBe(false);
+      await until(() => !isDirecting(), "the end of the hold");
+      caddy.kill("SIGCONT");
+      expect(await ports.begin([], to)).toBe(true);
+      configure(to);
+      await reloaded(to);
+    });
+    expect(failures).toEqual([]);
+  });
+
+  test.each(["in its drain", "before its first reload"])("holds for as long as Caddy hangs %s", async (when) => {
+    const skip = await useSkippingClock();
+    await forbidDiversion();
+    const from = when === "in its drain" ? ports.freeAddresses([]) : [];
+    const to = await start(from);
+    await ports.begin(from, to);
+    if (from.length === 0) caddy.kill("SIGSTOP");
+    configure(to);
+    if (from.length > 0) await until(() => listensOn(to), "the new listeners");
+    caddy.kill("SIGSTOP");
+    await nextRule();
+    skip(60_000);
+    await nextRule();
+    const failures = await failuresDuring(async () => {
+      await nextRule();
+      expect(isDirecting()).toBe(true);
+      caddy.kill("SIGCONT");
+      await reloaded(to);
+    });
+    expect(failures).toEqual([]);
+  });
+
+  test("diverts for as long as Caddy hangs, but not for ever if it serves and does not reload", async () => {
+    const skip = await useSkippingClock();
+    const from = ports.freeAddresses([]);
+    const to = await start(from);
+    caddy.kill("SIGSTOP");
+    await ports.begin(from, to);
+    skip(600_000);
+    await nextRule();
+    await nextRule();
+    expect(isDirecting()).toBe(true);
+    caddy.kill("SIGCONT");
+    await until(() => (skip(1000), !isDirecting()), "the end of the diversion");
+  });
+
+  test("holds instead, if a new rule forbids the diversion before Caddy has reloaded", async () => {
+    const from = ports.freeAddresses([]);
+    const to = await start(from);
+    await ports.begin(from, to);
+    execFileSync("iptables", ["-A", ...RULE_WITH_ADDRESS]);
+    await until(() => !isDirecting(), "the end of the diversion");
+    const failures = await failuresDuring(async () => {
+      configure(to);
+      await until(() => rules().includes("--datestop"), "the hold");
+      await reloaded(to);
+    });
+    expect(failures).toEqual([]);
+  });
 
   test("loses no call if the reload comes after the next change is allowed", async () => {
     const from = ports.freeAddresses([]);
@@ -230,10 +319,12 @@ unlessMissing(missingRoot ?? missingPrograms("caddy", "ss", "iptables")).describ
     expect(await call()).toBe("ok");
   });
 
-  test("ends the hold within 15 seconds if Caddy hangs", async () => {
-    const to = await start([]);
+  test.each(["first", "later"])("ends the hold within 15 seconds if Caddy hangs before a %s reload", async (which) => {
+    if (which === "later") await forbidDiversion();
+    const from = which === "later" ? ports.freeAddresses([]) : [];
+    const to = await start(from);
     caddy.kill("SIGSTOP");
-    const ready = ports.begin([], to);
+    const ready = ports.begin(from, to);
     await until(isDirecting, "the hold");
     const limitMs = Date.now() + 15_000;
     await ready;
