@@ -91,7 +91,7 @@ export interface Observed {
   }[];
   /** By a database's external volume or path of the node: the IDs of the jobs that use it. */
   readonly dataUsers?: ReadonlyMap<string, readonly string[]>;
-  /** The variables of the services with storage, in the kept versions. With `earlierPasswords`, also of all that runs. */
+  /** The variables of the services with storage, in all kept versions. For a new password, also of the others. */
   readonly values?: readonly Variable[];
   /** What the databases said to the file's new passwords, before the run's first step. */
   readonly passwords?: readonly TriedPassword[];

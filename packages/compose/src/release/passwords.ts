@@ -75,7 +75,7 @@ export function earlierPasswords(
   return [...new Map(changes.map((change) => [JSON.stringify(change), change])).values()];
 }
 
-/** The `earlierPasswords` that the file replaces in a service or a schedule. `stored` has the variables of those too. */
+/** The `earlierPasswords` that the file replaces in a service or a schedule. `stored` has their variables too. */
 export function passwordsToTry(
   translation: Translation,
   jobs: Observed["jobs"],
