@@ -11,7 +11,13 @@ import { deploymentOf } from "./copies.js";
 import { areSameGroups, groupsOf, isSameGroup } from "./groups.js";
 import type { PasswordChange, TriedPassword } from "./model.js";
 import { lastRunOf } from "./one-shots.js";
-import { hasNewPassword, type PasswordComparison, usersOfPassword, withNewPasswords } from "./passwords.js";
+import {
+  hasNewPassword,
+  maySetPassword,
+  type PasswordComparison,
+  usersOfPassword,
+  withNewPasswords,
+} from "./passwords.js";
 import { releaseOf } from "./releases.js";
 import { projectJob } from "./rollback.js";
 import type { Situation, Stage } from "./situation.js";
@@ -99,7 +105,7 @@ const CHANGE_IT = "An image reads it only when it creates the database, so chang
 const lastingUsers = ({ main, schedules }: Translation, change: PasswordChange): string[] =>
   usersOfPassword([main ?? [], schedules].flat(), change);
 
-/** Why a run is refused. A migration that gets the password either sets it, or fails before a service gets it. */
+/** Why a run is refused. */
 export function rejectedPassword(situation: Situation): string | undefined {
   const { translation } = situation.wanted;
   const migrations = translation.oneShots.filter(
@@ -107,7 +113,7 @@ export function rejectedPassword(situation: Situation): string | undefined {
   );
   for (const change of situation.observed.passwords?.filter(({ accepted }) => accepted === "old") ?? []) {
     const users = lastingUsers(translation, change);
-    if (users.length > 0 && usersOfPassword(migrations, change).length === 0)
+    if (users.length > 0 && !migrations.some((each) => maySetPassword(each, translation.main, change)))
       return `${users.join(", ")} would get ${nameOf(change)}, which still accepts only the old one. ${CHANGE_IT}, with \`steppe compose exec\``;
   }
   return undefined;

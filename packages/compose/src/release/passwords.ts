@@ -4,7 +4,7 @@ import { findGroup, type Job, type Task, type TaskGroup } from "@steppe/structs"
 
 import { registeredFiles } from "../translation/file-copies.js";
 import type { ProjectJob, Translation } from "../translation/translate.js";
-import { type Variable, variablePathsOf, withItems } from "../translation/values.js";
+import { mayHoldPassword, type Variable, variablePathsOf, withItems } from "../translation/values.js";
 import { groupsOf, hasSameData } from "./groups.js";
 import { PASSWORD_SETTINGS, USER_SETTING } from "./logins.js";
 import type { Observed, PasswordChange } from "./model.js";
@@ -101,6 +101,23 @@ export const usersOfPassword = (jobs: readonly ProjectJob[], change: PasswordCha
       )
       .flatMap(({ Name }) => (Name === change.task ? [] : Name)),
   );
+
+/** Whether a migration gets the new password, and another one of the database with which it can log in to set it. */
+export function maySetPassword(migration: ProjectJob, main: ProjectJob | undefined, change: PasswordChange): boolean {
+  const database =
+    main &&
+    groupsOf(main.job)
+      .flatMap(({ Tasks }) => Tasks)
+      .find(({ Name }) => Name === change.task);
+  const present = database ? PASSWORD_SETTINGS.flatMap((each) => passwordOf(database, each, main.variables) ?? []) : [];
+  const others = [change.before, ...present].filter((password) => password !== change.after).flatMap(spellingsOf);
+  const isLogin = ([item, stored]: [string, string]): boolean => {
+    const text = textOf(item, stored).trim();
+    return others.some((word) => text.includes(`:${word}@`) || (text === word && mayHoldPassword(item)));
+  };
+  const hasLogin = migration.variables.some(({ items }) => Object.entries(items).some(isLogin));
+  return hasLogin && usersOfPassword([migration], change).length > 0;
+}
 
 /** What a comparison of two versions of a job needs. `values` has the variables of both. */
 export interface PasswordComparison {

@@ -115,6 +115,18 @@ describe("a password that the database does not accept yet", () => {
   const OLD = [db("old"), app("web", 1, "//app:old@db")];
   const NEW = [db("s3cret"), app("web", 2, "//app:s3cret@db")];
 
+  const withMigration = (url: string) => [
+    NEW[0],
+    app("migrate", 2, url, "depends_on: [db]"),
+    app("web", 2, "//app:s3cret@db", AFTER),
+  ];
+
+  test("is refused before a migration that has no other password", async () => {
+    expect((await release(OLD, withMigration("//app:s3cret@db/old"), "old")).refusal).toContain(
+      "web would get the new",
+    );
+  });
+
   test("is refused, with no word of it", async () => {
     const { refusal } = await release(OLD, NEW, "old");
     expect(refusal).toMatch(/^web would get the new POSTGRES_PASSWORD of db, .* add -allow new-password$/);
@@ -132,11 +144,7 @@ describe("a password that the database does not accept yet", () => {
   test.each([
     ["it is allowed", NEW, { allows: ["new-password"] }],
     ["no service gets it", [NEW[0], OLD[1]], {}],
-    [
-      "a migration gets it first",
-      [NEW[0], app("migrate", 2, "//app:s3cret@db", "depends_on: [db]"), app("web", 2, "//app:s3cret@db", AFTER)],
-      {},
-    ],
+    ["a migration can set it", withMigration("//app:s3cret@db //app:old@db"), {}],
   ])("only gets a warning if %s", async (_, file, options) => {
     const { refusal, warnings, registrations } = await release(OLD, file, "old", options);
     expect([refusal, warnings]).toEqual([undefined, [expect.stringContaining("is not accepted yet")]]);
