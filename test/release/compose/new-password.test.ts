@@ -165,9 +165,16 @@ unlessMissing(missing).describe("a release that changes the password of a databa
 
   test("fails afterwards if the database did not run before, and lacks it", async () => {
     expect(await machine.steppe("compose down")).toMatchObject({ code: 0 });
-    expect(await run("compose up", "fifth", "1")).toMatchObject({
+    const failure = {
       code: 1,
       output: expect.stringContaining("web, worker, report cannot log in with the new POSTGRES_PASSWORD of db"),
+    };
+    expect(await run("compose up", "fifth", "1")).toMatchObject(failure);
+    expect(await run("compose up", "fifth", "1")).toMatchObject(failure);
+    change("fifth");
+    expect(await run("compose up", "fifth", "1")).toMatchObject({
+      code: 0,
+      output: expect.not.stringContaining("PASSWORD"),
     });
   });
 

@@ -125,20 +125,20 @@ export const warnOfRejectedPasswords: Stage = (situation) => {
   return undefined;
 };
 
-/** What a login after a successful release has found. Undefined if the password works, or no service has it. */
+/** What to say about the passwords that do not work after a release. One that no service has does not count. */
 export function passwordVerdict(
   translation: Translation,
-  tried: TriedPassword,
-): { isFailure: boolean; text: string } | undefined {
-  const users = lastingUsers(translation, tried).join(", ");
-  if (users === "" || tried.accepted === "new" || tried.accepted === "both") return undefined;
-  return tried.accepted === "old"
-    ? {
-        isFailure: true,
-        text: `${users} cannot log in with ${nameOf(tried)}, which still accepts only the old one. Change it there now, with \`steppe compose exec\``,
-      }
-    : {
-        isFailure: false,
-        text: `Warning: ${nameOf(tried)} is not verified: no login has worked with it or with the old one, or the token lacks alloc-exec`,
-      };
+  doubtful: readonly TriedPassword[],
+  hasFailed: boolean,
+): { lines: string[]; isFailure: boolean } {
+  const used = doubtful.filter((tried) => lastingUsers(translation, tried).length > 0);
+  const rejected = used.filter(({ accepted }) => accepted === "old");
+  const rejectionOf = (tried: TriedPassword): string =>
+    hasFailed
+      ? `The cause may be that ${nameOf(tried)} is not accepted yet. ${CHANGE_IT}`
+      : `${lastingUsers(translation, tried).join(", ")} cannot log in with ${nameOf(tried)}, which still accepts only the old one. Change it there now, with \`steppe compose exec\``;
+  const doubtOf = (tried: TriedPassword): string =>
+    `Warning: ${nameOf(tried)} is not verified: no login has worked with it or with the old one, or the token lacks alloc-exec`;
+  const lines = rejected.length > 0 ? rejected.map(rejectionOf) : used.map(doubtOf);
+  return { lines: [...new Set(lines)], isFailure: rejected.length > 0 };
 }

@@ -28,9 +28,10 @@ async function release(before: string[], after: string[], accepted = "new", opti
     return [task.Config.image, ...Object.values(task.Env).map((text) => revealed(text, task, values))].join(" ");
   };
   const warnings = notes.flatMap(({ kind, text }) => (kind === "warning" ? text : []));
-  const verdicts = observed.passwords.flatMap((tried) => passwordVerdict(wanted.translation, tried) ?? []);
+  const doubtful = observed.passwords.filter(() => accepted === "old" || accepted === "unknown");
+  const verdict = (hasFailed = false) => passwordVerdict(wanted.translation, doubtful, hasFailed);
   return {
-    verdicts,
+    verdict,
     logins,
     registrations,
     service,
@@ -103,11 +104,11 @@ test.each([
 
 test.each([
   ["both", []],
-  ["unknown", [{ isFailure: false, text: expect.stringContaining("POSTGRES_PASSWORD of db is not verified") }]],
+  ["unknown", [expect.stringContaining("POSTGRES_PASSWORD of db is not verified")]],
 ])("a release has one step if the password that works is: %s", async (accepted, expected) => {
   const file = (password: string, tag: number) => [db(password), app("web", tag, `//app:${password}@db`)];
-  const { registrations, verdicts } = await release(file("old", 1), file("new", 2), accepted);
-  expect([registrations.length, verdicts]).toEqual([1, expected]);
+  const { registrations, verdict } = await release(file("old", 1), file("new", 2), accepted);
+  expect([registrations.length, verdict()]).toEqual([1, { lines: expected, isFailure: false }]);
 });
 
 describe("a password that the database does not accept yet", () => {
@@ -135,6 +136,11 @@ describe("a password that the database does not accept yet", () => {
 
   test("is refused too if the database alone has been released with it", async () => {
     expect((await release([NEW[0], OLD[1]], NEW, "old", {}, OLD)).refusal).toContain("web would get the new");
+  });
+
+  test("is named as a possible cause of a release that has failed", async () => {
+    const { verdict } = await release(OLD, NEW, "old", { allows: ["new-password"] });
+    expect(verdict(true).lines).toEqual([expect.stringMatching(/^The cause may be that the new POSTGRES_PASSWORD/)]);
   });
 
   test("is not tried again once all services have it", async () => {

@@ -1,6 +1,7 @@
 // Reads what the steps of a release depend on. It writes nothing.
 import type { ResponseOf } from "@steppe/api";
 import {
+  earlierPasswords,
   jobsOf,
   type JobToRegister,
   type Observed,
@@ -19,7 +20,7 @@ import type { Invocation } from "../../invocation.js";
 import { jobsNear } from "../../objects/project-jobs.js";
 import { readDataUsers } from "./data-users.js";
 import { chooseImages } from "./images.js";
-import { tryPasswords } from "./logins.js";
+import { confirmPassword, tryPasswords } from "./logins.js";
 import type { Project } from "./project.js";
 import { findNode, type Node, readableNodes } from "./storage.js";
 import { readReleaseValues } from "./values.js";
@@ -59,7 +60,9 @@ export class Observer {
     const { nearJobs, jobs } = await observeJobs(invocation, name, ids, this.#jobs);
     this.#jobs = jobs;
     this.#values = await readReleaseValues(invocation, translation, jobs, this.#values);
-    const passwords = (this.#passwords ??= await this.#try(name, passwordsToTry(translation, jobs, this.#values)));
+    const passwords = (this.#passwords ??= await Promise.all(
+      passwordsToTry(translation, jobs, this.#values).map((change) => tryPasswords(invocation, jobs.get(name), change)),
+    ));
     const nowMs = systemClock.monotonicMs();
     return {
       nowMs,
@@ -74,16 +77,19 @@ export class Observer {
     };
   }
 
-  /** Tries those again that were not known to work before the release, as of a database that did not run. */
-  retryPasswords({ name }: Translation): Promise<TriedPassword[]> {
-    return this.#try(
-      name,
-      this.#passwords?.filter(({ accepted }) => accepted === "old" || accepted === "unknown") ?? [],
+  /**
+   * The file's passwords that do not work after the release. The database may not have run before it, and an earlier
+   * run may have given the services the password. Only one that this run gives out counts if no login is possible.
+   */
+  async doubtfulPasswords(translation: Translation): Promise<TriedPassword[]> {
+    const main = this.#jobs.get(translation.name);
+    const triedOf = ({ task, setting }: PasswordChange): TriedPassword[] =>
+      (this.#passwords ?? []).filter((tried) => tried.task === task && tried.setting === setting);
+    const unconfirmed = earlierPasswords(translation, main?.versions ?? [], this.#values).filter((change) =>
+      triedOf(change).every(({ accepted }) => accepted === "old" || accepted === "unknown"),
     );
-  }
-
-  #try(project: string, changes: readonly PasswordChange[]): Promise<TriedPassword[]> {
-    return Promise.all(changes.map((change) => tryPasswords(this.project.invocation, this.#jobs.get(project), change)));
+    const results = await Promise.all(unconfirmed.map((one) => confirmPassword(this.project.invocation, main, one)));
+    return results.flatMap((one) => (one && (one.accepted === "old" || triedOf(one).length > 0) ? one : []));
   }
 }
 

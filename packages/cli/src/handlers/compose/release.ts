@@ -44,12 +44,14 @@ export class Release {
     const translation = project.translate();
     await readThroughOutage(invocation, () => setBackupMethods(project, translation.storage));
     const { main } = translation;
-    if (code !== 0 || !main || invocation.flags.switch("detach")) return code;
-    const verdicts = (await observer.retryPasswords(translation)).flatMap(
-      (one) => passwordVerdict(translation, one) ?? [],
+    if (!main || invocation.flags.switch("detach")) return code;
+    const { lines, isFailure } = passwordVerdict(
+      translation,
+      await observer.doubtfulPasswords(translation),
+      code !== 0,
     );
-    for (const { text } of verdicts) invocation.note(text);
-    if (verdicts.some(({ isFailure }) => isFailure)) return EXIT.failed;
+    for (const line of lines) invocation.note(line);
+    if (code !== 0 || isFailure) return code || EXIT.failed;
     await mentionMissingBackups(project, translation.storage);
     await readThroughOutage(invocation, () => printPorts(invocation, main.job));
     await reportUrls(invocation, main.job);
