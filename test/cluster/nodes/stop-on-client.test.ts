@@ -76,6 +76,7 @@ test("without an agent the tasks are stopped, and the next agent reports that as
   machine.startAgent();
   for (const [name, id] of Object.entries({ web, deaf, work }))
     expect(await outcomeOf(machine, id, name)).toEqual(STOPPED);
+  expect(JSON.stringify(await machine.send("GET", `/v1/allocation/${web}`))).toContain("The node's watchdog has sent");
   expect(await outcomeOf(machine, done, "done")).toEqual({ ...STOPPED, events: ["Terminated"] });
   expect(machine.lines("after")).toHaveLength(1);
   // The work has exited with 0, but was interrupted.

@@ -133,7 +133,8 @@ export class DisconnectGuard {
       if (!runner || runner.terminal) continue;
       // A time of an earlier boot can be anything.
       const leftMs = Math.max(0, Math.min(killTimeoutMs, killAtMs - clock.monotonicMs()));
-      runner.tasks.get(task)?.recordKill(events.killing(killTimeoutMs * NS_PER_MS), deadlineIn(clock, leftMs));
+      const event = events.killingByWatchdog(killTimeoutMs * NS_PER_MS);
+      runner.tasks.get(task)?.recordKill(event, deadlineIn(clock, leftMs));
       this.#stop(runner, BY_WATCHDOG);
     }
   }

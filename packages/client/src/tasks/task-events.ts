@@ -251,6 +251,12 @@ export function killing(killTimeoutNs: number): EventDraft {
   };
 }
 
+export const killingByWatchdog = (killTimeoutNs: number): EventDraft => ({
+  ...killing(killTimeoutNs),
+  DisplayMessage:
+    "The node's watchdog has sent the kill signal for stop_on_client_after. If no agent ran, that was before the time of this event",
+});
+
 export const killed = (): EventDraft => ({
   Type: "Killed",
   KillError: "",
