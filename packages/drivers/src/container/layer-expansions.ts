@@ -10,7 +10,7 @@ import {
   checked,
   DOCUMENT_BYTES_MAX,
   type Manifest,
-  PLATFORMS_MAX,
+  platformManifests,
   type PulledImage,
   Repository,
 } from "./repository.js";
@@ -69,14 +69,12 @@ export class LayerExpansions {
     const { name, tag } = parseReference(image);
     const repository = new Repository({ engine, send, name, tag, credentials, timeoutMs, skipsVerification: false });
     await repository.connect();
-    const manifestOf = async (reference: string): Promise<Manifest> =>
-      (await json(await repository.get(`manifests/${reference}`, DOCUMENT_BYTES_MAX))) as Manifest;
-    const top = await manifestOf(encodeURIComponent(tag));
+    const readManifest = async (path: string): Promise<Manifest> =>
+      (await json(await repository.get(path, DOCUMENT_BYTES_MAX))) as Manifest;
     const { Arch } = await engine.json<{ Arch?: string }>({ path: "/version" });
-    const platforms = top.manifests?.filter(({ platform }) => (platform?.architecture ?? Arch) === Arch);
+    const fits = (architecture: string | undefined): boolean => (architecture ?? Arch) === Arch;
     let layers: Listing["layers"] = [];
-    for (const platform of platforms?.slice(0, PLATFORMS_MAX) ?? [undefined]) {
-      const { config, layers: own = [] } = platform ? await manifestOf(checked(platform.digest)) : top;
+    for await (const { config, layers: own = [] } of platformManifests(tag, readManifest, fits)) {
       if (await inspectImage(engine, checked(config?.digest))) continue;
       layers = layers.concat(own.map((layer) => ({ ...layer, digest: checked(layer.digest) })));
     }

@@ -11,7 +11,7 @@ import {
   checked,
   DOCUMENT_BYTES_MAX,
   type Manifest,
-  PLATFORMS_MAX,
+  platformManifests,
   type PulledImage,
   Repository,
 } from "./repository.js";
@@ -31,10 +31,8 @@ export const proofByRegistry =
       proven.add(digestOf(bytes));
       return JSON.parse(bytes.toString()) as Manifest;
     };
-    const top = await read(`manifests/${encodeURIComponent(pulled.tag)}`);
-    const platforms = top.manifests?.filter(({ platform }) => platform?.architecture === image.Architecture);
-    for (const platform of platforms?.slice(0, PLATFORMS_MAX) ?? [undefined]) {
-      const { config, layers } = platform ? await read(`manifests/${checked(platform.digest)}`) : top;
+    const fits = (architecture: string | undefined): boolean => architecture === image.Architecture;
+    for await (const { config, layers } of platformManifests(pulled.tag, read, fits)) {
       if (config && foreign.has(config.digest)) await read(`blobs/${checked(config.digest)}`);
       const own = image.RootFS?.Layers ?? [];
       for (const [at, digest] of own.entries())

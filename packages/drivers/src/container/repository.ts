@@ -13,7 +13,7 @@ import type { Engine } from "../engine/engine.js";
 import { repositoryOf } from "./image-details.js";
 
 export const DOCUMENT_BYTES_MAX = 4 * 1024 * 1024;
-export const PLATFORMS_MAX = 4;
+const PLATFORMS_MAX = 4;
 const PING_TIMEOUT_MS = 15_000;
 const MANIFEST_TYPES = [
   "oci.image.index.v1",
@@ -41,6 +41,18 @@ export interface PulledImage {
 export function checked(digest: unknown): string {
   if (!isImageDigest(digest)) throw new Error("the manifest has an invalid digest");
   return digest;
+}
+
+/** The manifest of a tag, or those of its index that `fit`. Each is read only when the caller has come to it. */
+export async function* platformManifests(
+  tag: string,
+  read: (path: string) => Promise<Manifest>,
+  fits: (architecture: string | undefined) => boolean,
+): AsyncGenerator<Manifest> {
+  const top = await read(`manifests/${encodeURIComponent(tag)}`);
+  const platforms = top.manifests?.filter(({ platform }) => fits(platform?.architecture));
+  if (!platforms) yield top;
+  for (const { digest } of platforms?.slice(0, PLATFORMS_MAX) ?? []) yield await read(`manifests/${checked(digest)}`);
 }
 
 interface EngineRegistries {
