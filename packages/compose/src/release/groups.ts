@@ -8,6 +8,7 @@ import {
   findGroup,
   type Job,
   routesOf,
+  type Task,
   type TaskGroup,
   writtenPlaces,
 } from "@steppe/structs";
@@ -22,6 +23,8 @@ export const namesOf = (groups: readonly TaskGroup[]): string[] => groups.map(({
 
 export const named = (groups: readonly TaskGroup[], name: string): TaskGroup | undefined =>
   groups.find(({ Name }) => Name === name);
+
+export const tasksOf = (groups: readonly TaskGroup[] = []): Task[] => groups.flatMap(({ Tasks }) => Tasks);
 
 export const groupsOf = (job: JobToRegister): TaskGroup[] => canonicalizeJob(decodeJob(job)).TaskGroups;
 

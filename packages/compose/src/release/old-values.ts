@@ -6,7 +6,7 @@ import type { Job, Task, TaskGroup } from "@steppe/structs";
 import { printable } from "../model/problems.js";
 import { registeredFiles } from "../translation/file-copies.js";
 import { revealed, type Variable } from "../translation/values.js";
-import { isSameGroup, named, repositoryOf } from "./groups.js";
+import { isSameGroup, named, repositoryOf, tasksOf } from "./groups.js";
 
 export interface ValueComparison {
   /** The groups of the release that the rollback returns to, without those that `-keep` names. */
@@ -26,7 +26,6 @@ const WAY_OUT =
   "Otherwise run the file of that release with the present ones, or leave a service as it is with -keep";
 const COMMIT = /^(?:.*-)?([\da-f]{7,64})$/;
 
-const tasksOf = (groups: readonly TaskGroup[] = []): Task[] => groups.flatMap(({ Tasks }) => Tasks);
 const imageOf = ({ Config }: Task): string => String(Config?.["image"]);
 
 /** The lines of a refusal, or none. They name services and settings, but no value. */

@@ -5,7 +5,7 @@ import { findGroup, type Job, type Task, type TaskGroup } from "@steppe/structs"
 import { registeredFiles } from "../translation/file-copies.js";
 import type { ProjectJob, Translation } from "../translation/translate.js";
 import { mayHoldPassword, type Variable, variablePathsOf, withItems } from "../translation/values.js";
-import { groupsOf, hasSameData } from "./groups.js";
+import { groupsOf, hasSameData, tasksOf } from "./groups.js";
 import { PASSWORD_SETTINGS, USER_SETTING } from "./logins.js";
 import type { Observed, PasswordChange } from "./model.js";
 
@@ -94,8 +94,7 @@ export function passwordsToTry(
 /** The tasks of these jobs of a file that get the new password, apart from the database. */
 export const usersOfPassword = (jobs: readonly ProjectJob[], change: PasswordChange): string[] =>
   jobs.flatMap(({ job, variables }) =>
-    groupsOf(job)
-      .flatMap(({ Tasks }) => Tasks)
+    tasksOf(groupsOf(job))
       .filter((task) =>
         [...itemsOf(task, variables)].some(([item, stored]) => hasPassword(textOf(item, stored), change.after)),
       )
@@ -104,11 +103,7 @@ export const usersOfPassword = (jobs: readonly ProjectJob[], change: PasswordCha
 
 /** Whether a migration gets the new password, and another one of the database with which it can log in to set it. */
 export function maySetPassword(migration: ProjectJob, main: ProjectJob | undefined, change: PasswordChange): boolean {
-  const database =
-    main &&
-    groupsOf(main.job)
-      .flatMap(({ Tasks }) => Tasks)
-      .find(({ Name }) => Name === change.task);
+  const database = main && tasksOf(groupsOf(main.job)).find(({ Name }) => Name === change.task);
   const present = database ? PASSWORD_SETTINGS.flatMap((each) => passwordOf(database, each, main.variables) ?? []) : [];
   const others = [change.before, ...present].filter((password) => password !== change.after).flatMap(spellingsOf);
   const isLogin = ([item, stored]: [string, string]): boolean => {
@@ -172,7 +167,7 @@ export function withNewPasswords(
   wanted: readonly TaskGroup[],
   { changes, values, key }: PasswordComparison,
 ): { groups: TaskGroup[]; variables: Variable[] } {
-  const newItems = new Map(wanted.flatMap(({ Tasks }) => Tasks).map((task) => [task.Name, itemsOf(task, values)]));
+  const newItems = new Map(tasksOf(wanted).map((task) => [task.Name, itemsOf(task, values)]));
   const all = [...newItems.values()];
   const variables: Variable[] = [];
   const changePasswords = (task: Task): Task => {

@@ -1,7 +1,7 @@
 // Builds a project's images with the user's Docker, and stores them on the servers.
 import { randomUUID } from "node:crypto";
 
-import { type Build, buildsOf, type BuiltImage, isBuilt, jobsOf, sharedNameOf } from "@steppe/compose";
+import { type Build, buildsOf, type BuiltImage, isBuilt, jobsOf, sharedNameOf, wholeOf } from "@steppe/compose";
 import { groupBy, must } from "@steppe/shared";
 import { imageReference } from "@steppe/structs";
 
@@ -55,7 +55,7 @@ async function chooseBuilds(project: Project, only: string | undefined): Promise
   if (services.length === 0) return [];
   const translation = project.translate();
   const jobs = await Promise.all(
-    jobsOf(translation.whole ?? translation).map(({ job }) => invocation.api.find("getJob", { id: job.ID })),
+    jobsOf(wholeOf(translation)).map(({ job }) => invocation.api.find("getJob", { id: job.ID })),
   );
   const tasks = jobs.flatMap((job) => job?.TaskGroups ?? []).flatMap(({ Tasks }) => Tasks);
   const running = tasks.map(({ Config }) => String(Config?.["image"]));
