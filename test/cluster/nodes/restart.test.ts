@@ -136,21 +136,38 @@ describe("the next agent continues", () => {
     expect([machine.lines("delayed").length, machine.lines("counted").length]).toEqual([1, 2]);
   });
 
-  test("by removing the service of a task that has exited meanwhile", async () => {
+  test.each([
+    ["with a check", "gone"],
+    ["without a check", "unchecked"],
+    ["whose start the journal lacks", "unsaved"],
+  ])("by removing the service of a task that has exited meanwhile, %s", async (_, name) => {
     const policy = block("restart", { attempts: 1, interval: "10h", delay: "1h" });
-    const check = block("check", { type: "tcp", interval: "1s", timeout: "1s" });
-    const service = block("service", { name: "gone", provider: "nomad", port: "p", tags: ["x"] }, check);
+    const check = name === "unchecked" ? "" : block("check", { type: "tcp", interval: "1s", timeout: "1s" });
+    const service = block("service", { name, provider: "nomad", port: "p", tags: ["x"] }, check);
     await machine.run(
-      "gone",
-      policy + 'network {\nport "p" {}\n}\n' + machine.task("gone", service, `${awaitGo("gone")}; exit 1`),
+      name,
+      policy + 'network {\nport "p" {}\n}\n' + machine.task(name, service, `${awaitGo(name)}; exit 1`),
     );
-    await until(async () => (await machine.tags("gone")).length === 1, "the service");
-    const exit = `${machine.dataDir}/client/drivers/${(await machine.allocation("gone")).ID}/gone/exit`;
+    await until(async () => (await machine.tags(name)).length === 1, "the service");
+    const { ID } = await machine.allocation(name);
+    const journal = `${machine.dataDir}/client/state/allocations.jsonl`;
+    const lines = () => readFileSync(journal, "utf8").split("\n");
+    const hasStart = (line: string) => line.includes(ID) && line.includes('"Type":"Started"');
+    await until(() => lines().some(hasStart), "the stored start");
     await restartAgent(async () => {
-      go("gone");
+      if (name === "unsaved")
+        writeFileSync(
+          journal,
+          lines()
+            .filter((line) => !hasStart(line))
+            .join("\n"),
+        );
+      go(name);
+      const exit = `${machine.dataDir}/client/drivers/${ID}/${name}/exit`;
       await until(() => readFileSync(exit, "utf8").includes("1"), "the exit");
     });
-    await until(async () => (await machine.tags("gone")).length === 0, "the service's removal");
+    await machine.awaitEvent(name, /^Restarting/);
+    await until(async () => (await machine.tags(name)).length === 0, "the service's removal");
   });
 });
 

@@ -181,6 +181,8 @@ export interface AllocationContext {
   readonly directory: AllocationDirectory;
   /** Empty while the hooks are being created. */
   readonly tasks: ReadonlyMap<string, TaskView>;
+  /** An earlier agent has had the allocation, and may have done more than it has stored. */
+  readonly isRestored: boolean;
   /** At least one task has started or is dead. */
   readonly started: boolean;
   readonly networkStatus: AllocNetworkStatus;

@@ -50,6 +50,7 @@ export interface RunnerContext extends NodeFacilities {
 export class AllocationRunner implements AllocationContext {
   readonly id: string;
   readonly directory: AllocationDirectory;
+  readonly isRestored: boolean;
   /** Resolves when all tasks have exited and the hooks have stopped, or when the agent has detached from the tasks. */
   readonly done: Promise<void>;
   /** Opens when the agent knows which tasks of an earlier agent still run. */
@@ -81,7 +82,8 @@ export class AllocationRunner implements AllocationContext {
     this.#allocation = allocation;
     this.#group = findGroup(allocation.Job, allocation.TaskGroup);
     this.#doubt = stored?.doubt;
-    this.#confirmed = stored === undefined;
+    this.isRestored = stored !== undefined;
+    this.#confirmed = !this.isRestored;
     this.directory = context.directoryOf?.(this.id) ?? new AllocationDirectory({ ...context, allocationId: this.id });
     this.done = new Promise((resolve) => (this.#markDone = resolve));
     this.#tasks = new AllocationTasks({

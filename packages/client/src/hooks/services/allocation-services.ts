@@ -31,6 +31,8 @@ import { probeNetwork } from "./network-probes.js";
 export interface AllocationServicesOptions {
   readonly allocation: Allocation;
   readonly group: TaskGroup;
+  /** See `AllocationContext`. */
+  readonly isRestored: boolean;
   readonly node: () => Node;
   /** The allocation's address in its group's network namespace. Empty if it has none. */
   readonly network: () => AllocNetworkStatus;
@@ -89,7 +91,10 @@ export class AllocationServices {
   #published = new Map<string, ServiceRegistration>();
   /** Tasks that started before this were started by an earlier agent, whose rows the servers still have. */
   readonly #createdMs: number;
-  /** The rows that such an agent may have left, and this one has neither replaced nor removed. */
+  /**
+   * The rows that an earlier agent may have left, and this one has not removed. One that it publishes stays here,
+   * because the registrar sends nothing for a row that is published and withdrawn within one batch.
+   */
   #inherited: ServiceKey[] | undefined;
 
   constructor(options: AllocationServicesOptions) {
@@ -213,19 +218,18 @@ export class AllocationServices {
       });
     this.#published = new Map(rows.map((row) => [row.ID, row]));
     const stale = (this.#inherited ?? []).filter(({ ID }) => !all.some(({ row }) => row.ID === ID));
-    this.#inherited &&= this.#inherited.filter((key) => !stale.includes(key) && !this.#published.has(key.ID));
+    this.#inherited &&= this.#inherited.filter((key) => !stale.includes(key));
     this.#options.register(rows, stale);
   }
 
   #inherit(states: ReadonlyMap<string, TaskState>): void {
     // Only the servers know of an earlier start if the node has lost its journal.
-    const reported = this.#options.allocation.TaskStates;
-    const wasStartedEarlier = (name: string): boolean =>
-      Date.parse(states.get(name)?.StartedAt ?? reported?.[name]?.StartedAt ?? "") < this.#createdMs;
+    const { isRestored, allocation } = this.#options;
+    const mayHaveStarted = (name: string): boolean => isRestored || Boolean(allocation.TaskStates?.[name]?.StartedAt);
     // The servers remove the services of an allocation that has ended.
     const hasEnded = (): boolean => [...states.values()].every(({ State }) => State === TaskStateName.dead);
     this.#inherited ??= this.#services()
-      .filter(({ tasks }) => tasks.every(wasStartedEarlier) && !hasEnded())
+      .filter(({ tasks }) => tasks.every(mayHaveStarted) && !hasEnded())
       .map((defined) => this.#keyOf(defined, defined.service));
   }
 

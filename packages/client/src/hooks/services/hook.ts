@@ -37,6 +37,7 @@ class ServicesHook implements AllocationHook {
         return context.allocation;
       },
       group,
+      isRestored: context.isRestored,
       node,
       network: () => context.networkStatus,
       environment: (task) => must(context.tasks.get(task.Name), "every task has a runner").environment,
