@@ -7,8 +7,8 @@ import { digest } from "../translation/context.js";
 import { REVISION_META } from "../translation/revision.js";
 import { jobsOf, type ProjectJob, type Translation, wholeOf } from "../translation/translate.js";
 import type { Variable } from "../translation/values.js";
-import { deploymentOf } from "./copies.js";
-import { areSameGroups, groupsOf, isSameGroup } from "./groups.js";
+import { allocationsOf, copiesOf, deploymentOf, hasStarted, isHealthy } from "./copies.js";
+import { areSameGroups, groupsOf, hasSameTasks, isSameGroup, mayNeed, named } from "./groups.js";
 import type { PasswordChange, TriedPassword } from "./model.js";
 import { lastRunOf } from "./one-shots.js";
 import {
@@ -19,6 +19,7 @@ import {
   withNewPasswords,
 } from "./passwords.js";
 import { releaseOf } from "./releases.js";
+import { expectedStartMs } from "./resumption.js";
 import { projectJob } from "./rollback.js";
 import type { Situation, Stage } from "./situation.js";
 
@@ -68,6 +69,25 @@ function interruptedRelease({ main }: Situation, running: Job): PasswordRelease 
   if (!release?.IsPasswordChange || running.Stable || (deployment && !deploymentActive(deployment))) return undefined;
   const released = running.TaskGroups.filter(({ Name }) => release.Released?.includes(Name));
   return { groups: running.TaskGroups, released, variables: [], schedules: { ...release.Schedules } };
+}
+
+/**
+ * Whether a service takes far longer with the password alone than its earlier copies have needed, and the rest of the
+ * file changes it. That may be its correction, which must not wait for a long `start_period`.
+ */
+export function awaitsCorrection(situation: Situation, version: Job): boolean {
+  const { main, groups } = situation;
+  const unhealthy = version.TaskGroups.filter(({ Name, Count }) => Count > 0 && !copiesOf(main, Name).some(isHealthy));
+  const isOverdue = (group: TaskGroup): boolean => {
+    const isTried = allocationsOf(main, version, group.Name).some(hasStarted);
+    const isFailing = isTried && unhealthy.includes(group) && !unhealthy.some((other) => mayNeed(group, other));
+    // The health of a copy that was updated in place has the time of that update.
+    const created = main.versions.flatMap((each) =>
+      allocationsOf(main, each, group.Name).filter(({ CreateIndex }) => CreateIndex > each.JobModifyIndex),
+    );
+    return situation.lastedMs(`password of ${group.Name}`, isFailing) > expectedStartMs(created, group);
+  };
+  return version.TaskGroups.filter((group) => !hasSameTasks(group, named(groups, group.Name) ?? group)).some(isOverdue);
 }
 
 /** The schedule as it runs, with the new passwords. Undefined if it has them, or needs none. */

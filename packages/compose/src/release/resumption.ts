@@ -7,7 +7,7 @@
 //
 // Services show their failures at different times, so the last two can repeat. No service goes forward twice.
 import { NS_PER_MS } from "@steppe/shared";
-import { findGroup, type Job, type TaskGroup } from "@steppe/structs";
+import { type AllocListStub, findGroup, type Job, type TaskGroup } from "@steppe/structs";
 
 import {
   allocationsOf,
@@ -127,13 +127,18 @@ function mayMissAnother(main: ObservedJob, failed: Job, current: Job, failing: r
 function recoveryTimeMs(main: ObservedJob, failed: Job, old: TaskGroup): number {
   if (!wasPassing(main, failed, old.Name) && !wasOnceHealthy(main, failed, old.Name))
     return failed.ComposeRelease?.DownBefore?.includes(old.Name) ? START_MARGIN_MS : startTimeMs(old);
-  const starts = allocationsOf(main, failed, old.Name).flatMap((copy) => {
+  return expectedStartMs(allocationsOf(main, failed, old.Name), old);
+}
+
+/** A generous time for a start of the group, by how long these copies have needed to become healthy. */
+export function expectedStartMs(copies: readonly AllocListStub[], group: TaskGroup): number {
+  const starts = copies.flatMap((copy) => {
     const healthyMs = copy.DeploymentStatus?.Healthy ? Date.parse(copy.DeploymentStatus.Timestamp ?? "") : NaN;
     return statesOf(copy).map(({ StartedAt }) => healthyMs - Date.parse(StartedAt ?? ""));
   });
-  const startMs = longest([(old.Update?.MinHealthyTime ?? 0) / NS_PER_MS, ...starts.filter(Number.isFinite)]);
-  const intervals = (old.Services ?? []).flatMap(({ Checks }) => Checks ?? []).map(({ Interval }) => Interval);
-  const nextTryMs = longest([...old.Tasks.map(({ RestartPolicy }) => RestartPolicy.Delay), ...intervals]) / NS_PER_MS;
+  const startMs = longest([(group.Update?.MinHealthyTime ?? 0) / NS_PER_MS, ...starts.filter(Number.isFinite)]);
+  const intervals = (group.Services ?? []).flatMap(({ Checks }) => Checks ?? []).map(({ Interval }) => Interval);
+  const nextTryMs = longest([...group.Tasks.map(({ RestartPolicy }) => RestartPolicy.Delay), ...intervals]) / NS_PER_MS;
   return 2 * startMs + Math.max(START_MARGIN_MS, nextTryMs);
 }
 

@@ -23,7 +23,7 @@ import {
 import { isSafeReturn, runningGroups } from "./history.js";
 import type { JobToRegister, Step } from "./model.js";
 import { lastRunOf } from "./one-shots.js";
-import { type PasswordRelease, passwordReleaseOf } from "./password-release.js";
+import { awaitsCorrection, type PasswordRelease, passwordReleaseOf } from "./password-release.js";
 import { removedJobs } from "./refusals.js";
 import { releaseOf } from "./releases.js";
 import { isStorageRemoved, removedStorageText } from "./removed-storage.js";
@@ -109,7 +109,10 @@ function reach(situation: Situation, goalOf: () => Goal): Step | undefined {
   }
   const verdict = own.failure ? "failed" : judgeVersion(situation, version);
   if (verdict === "changed") return changedByOthers(situation);
-  if (own.goesOnAfterFault && (verdict === "waitsForNode" || verdict === "failed"))
+  if (
+    own.goesOnAfterFault &&
+    (verdict === "waitsForNode" || verdict === "failed" || awaitsCorrection(situation, version))
+  )
     return void situation.say(
       "warning",
       "not all services work with the new password alone. The rest of the file follows",

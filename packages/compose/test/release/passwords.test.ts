@@ -1,6 +1,8 @@
 import { describe, expect, test } from "@jest/globals";
 
 import { groupsOf, passwordsToTry, passwordVerdict, rehearse } from "../../src/index.js";
+import { Situation } from "../../src/release/situation.js";
+import { releasePasswords } from "../../src/release/versions.js";
 import { revealed } from "../../src/translation/values.js";
 import { clusterWith, database, wantedOf } from "./projects.js";
 
@@ -155,5 +157,48 @@ describe("a password that the database does not accept yet", () => {
     const { refusal, warnings, registrations } = await release(OLD, file, "old", options);
     expect([refusal, warnings]).toEqual([undefined, [expect.stringContaining("is not accepted yet")]]);
     expect(registrations.some(({ job }) => job.ComposeRelease?.IsPasswordChange)).toBe(false);
+  });
+});
+
+describe("a service that stays unhealthy with the new password alone", () => {
+  const CHECK =
+    "healthcheck: { test: check, start_period: 300s, interval: 1s }, deploy: { update_config: { monitor: 5s } }";
+  const file = (password: string, tag: number) => [db(password), app("web", tag, password, CHECK)];
+
+  /** When the rest of the file follows. The service's earlier copy has needed `startSeconds` to become healthy. */
+  function secondsUntilRest({ tag = 2, startSeconds = 5, isInPlace = false, dbSeconds = 0 }) {
+    const observed = clusterWith([file("new", 1), file("old", 1)], { isStable: false });
+    const main = observed.jobs.get("shop")!;
+    const [dbCopy, webCopy] = main.allocations;
+    const StartedAt = new Date(0).toISOString();
+    main.allocations.push({
+      ...webCopy,
+      JobVersion: 0,
+      CreateIndex: isInPlace ? 1 : 100,
+      DesiredStatus: "stop",
+      DeploymentStatus: { Healthy: true, Timestamp: new Date(startSeconds * 1000).toISOString() },
+      TaskStates: { web: { StartedAt } },
+    });
+    Object.assign(webCopy, { ID: "web", TaskStates: { web: { Health: "unhealthy", StartedAt, Restarts: 0 } } });
+    const own = { followed: 100, released: ["db", "web"] };
+    for (let seconds = 0; seconds < 600; seconds++) {
+      dbCopy.TaskStates = { db: { Health: seconds < dbSeconds ? "starting" : "healthy", StartedAt, Restarts: 0 } };
+      const situation = new Situation(wantedOf(file("new", tag)), observed, { watchedMs: seconds * 1000, own }, {});
+      if (!releasePasswords(situation)) return seconds;
+    }
+    return Infinity;
+  }
+
+  test.each([
+    ["gets its correction after twice its earlier start, plus 15 s", {}, 26],
+    ["keeps the time that it has needed before", { startSeconds: 70 }, 156],
+    ["is not judged by a copy that was updated in place", { startSeconds: 86_400, isInPlace: true }, 26],
+    ["has that time once its database is back", { dbSeconds: 40 }, 66],
+  ])("%s", (_name, situation, expected) => {
+    expect(secondsUntilRest(situation)).toBe(expected);
+  });
+
+  test("has its whole `start_period` if the file has no other version of it", () => {
+    expect(secondsUntilRest({ tag: 1 })).toBeGreaterThan(300);
   });
 });
