@@ -254,10 +254,16 @@ class Rollout {
       return this.#fail(2, `${namesOf(withoutNode).join(", ")} has found no node`);
     }
     const stall = isBlocked ? undefined : this.#stalledBy(evaluation);
-    if (watch.lastedMs("stalled", stall !== undefined) > startTimeMs(findGroup(version, stall?.Group ?? "")) && stall) {
+    const stalledMs = watch.lastedMs("stalled", stall !== undefined);
+    if (stall) {
       const reason = `${stall.TaskGroup} waits for ${stall.Group}, which was not healthy before this release`;
-      watch.say("heading", `${reason}. Correct that first, or remove it from \`depends_on\`. ${why}`);
-      return this.#fail(1, reason);
+      const advice = `Correct that first, or use \`steppe compose up --no-deps ${stall.TaskGroup}\``;
+      const allowedMs = startTimeMs(findGroup(version, stall.Group));
+      if (stalledMs > allowedMs) {
+        watch.say("heading", `${reason}. ${advice}. ${why}`);
+        return this.#fail(1, reason);
+      }
+      watch.showProgress("stalled", `${reason}, for up to ${Math.round(allowedMs / 1000)} s. ${advice}`);
     }
     if (watch.lastedMs("no deadline", !this.#isDeploying) > PATIENCE_MAX_MS)
       return watch.end(1, `Job "${version.ID}" is not healthy. ${why}`);

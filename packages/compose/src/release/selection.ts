@@ -5,9 +5,11 @@ import type { Project } from "../model/project.js";
 import { taskNameOf } from "../translation/context.js";
 import { NO_TRAITS, type Traits } from "../translation/traits.js";
 import type { NamedGroup, ProjectJob, Storage, Translation } from "../translation/translate.js";
+import { areFailing, copiesOf, lacksCopies } from "./copies.js";
 import { combine, groupsOf, named, namesOf, nodeOf, volumesOf, withSharedVolumes } from "./groups.js";
-import type { Observed, Wanted } from "./model.js";
+import type { Observed, ObservedJob, Wanted } from "./model.js";
 import { releaseOf } from "./releases.js";
+import type { Stage } from "./situation.js";
 import { registeredPlaces, registeredServer } from "./storage-places.js";
 
 /** The named services, those that share a group with them, and with `withDependencies` those that they depend on. */
@@ -54,7 +56,8 @@ export function withOtherServices(wanted: Wanted, observed: Observed): Wanted {
   const { translation } = wanted;
   const { whole, main, storage } = translation;
   if (!whole) return wanted;
-  const versions = observed.jobs.get(translation.name)?.versions ?? [];
+  const job = observed.jobs.get(translation.name);
+  const versions = job?.versions ?? [];
   const [current] = versions;
   const release = current && releaseOf(versions, current);
   const own = main ? groupsOf(main.job) : [];
@@ -65,7 +68,9 @@ export function withOtherServices(wanted: Wanted, observed: Observed): Wanted {
       Count: current?.Stop ? 0 : group.Count,
       Update: group.Update && { ...group.Update, AutoRevert: !release?.PauseOnFailure?.includes(group.Name) },
     }));
-  const all = combine(own, others, namesOf(others), () => false);
+  const down = job ? namesOf(others).filter((name) => isDown(job, name)) : [];
+  const independent = own.map((group) => withoutDependencies(group, down));
+  const all = combine(independent, others, namesOf(others), () => false);
   const shared = withSharedVolumes(all, [{ ID: translation.name, Meta: {}, TaskGroups: all }]);
   const TaskGroups = all.map((group) => named(shared, group.Name) ?? group);
   const file = main ?? (current?.Stop === false ? whole.main : undefined);
@@ -87,6 +92,28 @@ export function withOtherServices(wanted: Wanted, observed: Observed): Wanted {
   const nodeID = storage.services.length > 0 ? undefined : (others.map(nodeOf).find(Boolean) ?? observed.state.node);
   return { ...wanted, nodeID: nodeID ?? wanted.nodeID, translation: completed };
 }
+
+const isDown = (job: ObservedJob, name: string): boolean =>
+  !job.versions[0]?.Stop && (lacksCopies(job, name) || areFailing(copiesOf(job, name)));
+
+/** Only `-no-deps` leaves a dependency out of a selection, and it must also release a service beside one that is down. */
+function withoutDependencies(group: TaskGroup, names: readonly string[]): TaskGroup {
+  const kept = group.DependsOn?.filter(({ Group }) => !names.includes(Group)) ?? [];
+  return kept.length === (group.DependsOn?.length ?? 0)
+    ? group
+    : { ...group, DependsOn: kept.length > 0 ? kept : null };
+}
+
+export const announceSkippedDependencies: Stage = (situation) => {
+  const file = situation.wanted.translation.whole?.main;
+  for (const { Name, DependsOn } of file ? groupsOf(file.job) : []) {
+    const group = named(situation.groups, Name);
+    for (const { Group } of DependsOn ?? [])
+      if (group && isDown(situation.main, Group) && !group.DependsOn?.some((each) => each.Group === Group))
+        situation.say("line", `${Group} is down, so ${Name} does not depend on it until its next release`);
+  }
+  return undefined;
+};
 
 function traitsOf(group: TaskGroup, observed: Observed, release: Job["ComposeRelease"]): Traits {
   const known = { observed, groups: [] };

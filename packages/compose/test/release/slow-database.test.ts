@@ -1,5 +1,6 @@
 import { describe, expect, test } from "@jest/globals";
 
+import { groupsOf, rehearse, selectServices } from "../../src/index.js";
 import { judgeVersion } from "../../src/release/rollout.js";
 import { Situation } from "../../src/release/situation.js";
 import { clusterWith, database, wantedOf, web } from "./projects.js";
@@ -126,3 +127,20 @@ test.each([
     expect(reasons).toEqual([undefined, undefined, reason]);
   },
 );
+
+test.each([
+  ["waits for a dependency that is healthy", ["web"], { TaskStates: { db: { Health: "healthy" } } }, true],
+  ["leaves out one that fails", ["web"], { TaskStates: { db: { Health: "unhealthy" } } }, false],
+  ["leaves out one whose node is down", ["web"], { ClientStatus: "unknown" }, false],
+  ["waits for one that it names", ["web", "db"], { TaskStates: { db: { Health: "unhealthy" } } }, true],
+])("a release of some services %s", async (_name, services, state, waits) => {
+  const file = (tag: number) => [CACHE(1), `web: { image: "app:${tag}", depends_on: [db] }`];
+  const observed = clusterWith([file(1)]);
+  Object.assign(observed.jobs.get("shop")!.allocations[0], state);
+  const whole = wantedOf(file(2));
+  const wanted = { ...whole, translation: selectServices(whole.translation, services) };
+  const { steps, notes } = await rehearse(wanted, observed, async () => ({ Warnings: "" }));
+  const [, { DependsOn }] = groupsOf(steps.find(({ kind }) => kind === "register").job);
+  expect((DependsOn ?? []).map(({ Group }) => Group)).toEqual(waits ? ["db"] : []);
+  expect(notes.some(({ text }) => text?.startsWith("db is down, so web does not depend on it"))).toBe(!waits);
+});
