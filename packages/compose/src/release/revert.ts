@@ -5,7 +5,7 @@ import { deploymentActive, findGroup, isCanary, type Job, type TaskGroup } from 
 import { copiesOf, deploymentOf, hasPassed, isHealthy, lacksCopies } from "./copies.js";
 import { hasStoppedDatabase } from "./databases.js";
 import { areSameGroups, imagesOf, isOneWay, isSameGroup, namesOf, withOtherTasks, withOtherValues } from "./groups.js";
-import { lastWorking, revertedGroups } from "./history.js";
+import { lastWorking, revertedGroups, versionsUpTo } from "./history.js";
 import type { ObservedJob, Step } from "./model.js";
 import { followsFailure, takesFrom } from "./releases.js";
 import { type Correction, correctionOf, isDue } from "./resumption.js";
@@ -82,6 +82,13 @@ const sparedGroups = ({ main }: Watch, failed: Job, current: Job): TaskGroup[] =
     return earlier !== undefined && !isKeptIn(failed, earlier) && !isOneWay(group, earlier);
   });
 
+/** Whether the group was down before the release, and still has those copies. A revert cannot make them healthy. */
+function isAsBefore({ main }: Watch, failed: Job, { Name, Count }: TaskGroup): boolean {
+  const copies = copiesOf(main, Name);
+  const areOld = copies.length >= Count && copies.every(({ CreateIndex }) => CreateIndex < failed.JobModifyIndex);
+  return areOld && failed.ComposeRelease?.DownBefore?.includes(Name) === true;
+}
+
 function followSuccessor(watch: Watch, failed: Job, current: Job, registration: Registration): Step {
   const { main, own } = watch;
   if (!followsFailure(main.versions, current, failed)) {
@@ -92,12 +99,12 @@ function followSuccessor(watch: Watch, failed: Job, current: Job, registration: 
   const resumed = namesOf(withOtherTasks(current, revert));
   const deployment = deploymentOf(main, current);
   const restored = current.TaskGroups.filter((group) => !isKeptIn(failed, group) || resumed.includes(group.Name));
-  const isBack = restored.every(({ Name, Count }) => {
-    const copies = copiesOf(main, Name).filter(({ JobVersion }) => JobVersion === current.Version);
-    return copies.filter(isHealthy).length >= Count;
+  const correction = correctionOf(main, failed);
+  const isBack = restored.every((group) => {
+    const copies = copiesOf(main, group.Name).filter(({ JobVersion }) => JobVersion === current.Version);
+    return copies.filter(isHealthy).length >= group.Count || (!correction && isAsBefore(watch, failed, group));
   });
   const down = namesOf(current.TaskGroups).filter((name) => lacksCopies(main, name));
-  const correction = correctionOf(main, failed);
   const isCorrectionDue = isDue(correction, current, watch.memory);
   const isOverdue = !correction && watch.lastedMs(`revert ${current.Version}`, true) > REVERT_PATIENCE_MS;
   const forward = resumed.length > 0 ? resumed : namesOf(sparedGroups(watch, failed, current));
@@ -157,11 +164,14 @@ function conclude(watch: Watch, failed: Job, current: Job, text: string): Step {
   }
   // A health check need not use the values, so it is no reason to leave a service out.
   const withOldValues = namesOf(withOtherValues(current, failed));
+  const before = versionsUpTo(main, failed).find((each) => each !== failed && !each.ComposeRelease?.IsPartial);
+  const advice = before?.ComposeRelease?.IsPasswordChange
+    ? ", apart from the database's new password. If you have replaced another credential"
+    : ". If you have replaced a password in a database or elsewhere";
   if (withOldValues.length > 0)
     watch.say(
       "heading",
-      `The old values are back for ${withOldValues.join(", ")}. ` +
-        "If you have replaced a password in a database or elsewhere, run the previous file with the new one",
+      `The old values are back for ${withOldValues.join(", ")}${advice}, run the previous file with the new one`,
     );
   return watch.end(own.failure?.code ?? 1, `Job "${failed.ID}" has failed, ${text}`);
 }

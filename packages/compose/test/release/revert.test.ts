@@ -30,6 +30,22 @@ test("a revert shows why a service finds no node", () => {
   expect(notes).toContainEqual({ kind: "obstacles", evaluation, groups: ["web"] });
 });
 
+test.each([
+  ["ends at once if it was so before the release", ["db", "web"], 1, "end"],
+  ["waits if it was healthy before", ["db"], 1, "wait"],
+  ["waits if it has a new copy", ["db", "web"], 101, "wait"],
+])("a revert in which a service is unhealthy beside its dependency %s", (_name, DownBefore, CreateIndex, kind) => {
+  const file = (tag: number) => ["db: { image: app }", `web: { image: "app:${tag}", depends_on: [db] }`];
+  const observed = clusterWith([file(1), file(2), file(1)], { isStable: false });
+  const main = observed.jobs.get("shop")!;
+  Object.assign(main.versions[1], { Stable: false, ComposeRelease: { DownBefore } });
+  const TaskStates = { any: { Health: "unhealthy", StartedAt: "2026-01-01T00:00:00Z" } };
+  for (const copy of main.allocations) Object.assign(copy, { CreateIndex, TaskStates });
+  const situation = new Situation(wantedOf(file(2)), observed, { watchedMs: 0, own: { failure: { code: 1 } } }, {});
+  expect(followRevert(situation, main.versions[1], () => ({ kind: "register" })).kind).toBe(kind);
+  expect(situation.notes.at(-1).text).toMatch(kind === "end" ? /before it runs, except for db, web/ : /^Returning/);
+});
+
 describe("the revert of a release that has changed a password", () => {
   const file = (login: string, apiLogin = login) => [
     `api: { image: app, environment: { LOGIN: ${apiLogin} }, healthcheck: { test: login } }`,
@@ -91,6 +107,11 @@ describe("the revert of a release that has changed a password", () => {
 
   test("names every service that has the old one again, with or without a check", () => {
     expect(look({ Status: "successful" }).text).toMatch(/^The old values are back for api, web, worker\./);
+  });
+
+  test("does not ask for a database's password that it has kept", () => {
+    const prepare = ({ versions }) => (versions.at(-1).ComposeRelease = { IsPasswordChange: true });
+    expect(look({ Status: "successful", prepare }).text).toContain("worker, apart from the database's new password.");
   });
 
   test.each([
