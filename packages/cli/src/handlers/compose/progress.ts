@@ -9,8 +9,11 @@ import { failureLines, waitLines } from "../deployments/monitor.js";
 import { stoppedEngineLines } from "../deployments/stopped-engines.js";
 
 const SHOWN_EVENTS = /^(Driver|Driver Failure|Setup Failure|Template|Terminated|Alloc Unhealthy)$/;
-/** The progress shows what waits, and fields are dropped only because the file has dropped them. */
-const NEEDLESS_WARNINGS = /^(waits |this version removes )/;
+/**
+ * The progress shows what waits, and fields are dropped only because the file has dropped them. A stopped schedule
+ * stays stopped while it gets a password.
+ */
+const NEEDLESS_WARNINGS = /^(waits |this version removes |the job has "Stop")/;
 
 /** The items of the servers' list of warnings, without its heading. */
 export const splitWarnings = (text: string): string[] => text.split("\n* ").slice(1);
