@@ -19,7 +19,7 @@ const runningSince = (StartedAt: string) => new Map([["t", { State: "running", S
 const RUNNING = runningSince("2999-01-01T00:00:00Z");
 
 /** Starts the services of an allocation, and collects the statuses that the servers get. */
-function start(states: typeof RUNNING) {
+function start(states: typeof RUNNING | undefined, isRestored = false) {
   const PortLabel = String((server.address() as AddressInfo).port);
   const service = decode(ServiceSchema, {
     Name: "s",
@@ -29,22 +29,27 @@ function start(states: typeof RUNNING) {
   const row = allocation([mockTask({})], { group: { Services: [service] } });
   const [group] = row.Job.TaskGroups;
   const statuses: string[] = [];
+  const removed: string[] = [];
   const services = new AllocationServices({
     allocation: row,
     group,
+    isRestored,
     node: () => ({ Attributes: {} }) as Node,
     network: () => NO_ADDRESS,
     environment: () => new TaskEnvironment(() => ({}), new Map()),
     handle: () => undefined,
-    register: (rows) => statuses.push(rows[0]?.Checks?.[0].Status ?? "nothing"),
+    register(rows, stale) {
+      statuses.push(rows[0]?.Checks?.[0].Status ?? "nothing");
+      removed.push(...stale.map(({ ServiceName }) => ServiceName));
+    },
     consul: undefined,
     onCheckChange: () => undefined,
     onUnhealthy: () => undefined,
     clock: systemClock,
     random,
   });
-  services.observe(states);
-  return { services, group, statuses };
+  if (states) services.observe(states);
+  return { services, group, statuses, removed };
 }
 
 test("a check is pending when its task starts, and keeps its status through an update", async () => {
@@ -62,4 +67,12 @@ test("after a restart, the agent leaves the servers' row as it is until it has a
   await until(() => services.healthy, "the first result");
   services.detach();
   expect(statuses).toEqual(["nothing", "passing"]);
+});
+
+test("a service that an update renames while the agent still looks for its tasks loses its old row", () => {
+  const { services, group, removed } = start(undefined, true);
+  services.update({ ...group, Services: [{ ...group.Services![0], Name: "renamed" }] });
+  services.observe(runningSince("2001-01-01T00:00:00Z"));
+  services.detach();
+  expect(removed).toEqual(["s"]);
 });

@@ -61,6 +61,8 @@ interface DefinedService {
   readonly task: Task | undefined;
   /** The service is registered while all of these are running. */
   readonly tasks: readonly string[];
+  /** The group declares it, or the service whose sidecar it is. */
+  readonly isOfGroup: boolean;
   /** Set if this is the sidecar of another service. */
   readonly sidecarOf?: Service;
 }
@@ -96,6 +98,8 @@ export class AllocationServices {
    * because the registrar sends nothing for a row that is published and withdrawn within one batch.
    */
   #inherited: ServiceKey[] | undefined;
+  /** The services of the versions that updates have replaced before `#inherited` was known. */
+  readonly #replaced: DefinedService[] = [];
 
   constructor(options: AllocationServicesOptions) {
     this.#options = options;
@@ -105,6 +109,7 @@ export class AllocationServices {
 
   /** Applies an in-place update. The next `observe` registers the services again. */
   update(group: TaskGroup): void {
+    if (!this.#inherited) this.#replaced.push(...this.#services());
     this.#group = group;
     this.#outdated = true;
     for (const [key, registered] of this.#registered) this.#stopService(key, registered);
@@ -186,14 +191,17 @@ export class AllocationServices {
       service,
       task: this.#group.Tasks.find((task) => task.Name === service.TaskName),
       tasks: mains,
+      isOfGroup: true,
     }));
     const ofTasks = this.#group.Tasks.flatMap((task) =>
-      (task.Services ?? []).map((service) => ({ service, task, tasks: [task.Name] })),
+      (task.Services ?? []).map((service) => ({ service, task, tasks: [task.Name], isOfGroup: false })),
     );
     const sidecars = ofGroup.flatMap(({ service, task }) => {
       const sidecar = sidecarServiceOf(service);
       const proxy = sidecar && connectTaskOf(this.#group, service);
-      return proxy ? [{ service: sidecar, task, tasks: [...mains, proxy.Name], sidecarOf: service }] : [];
+      return proxy
+        ? [{ service: sidecar, task, tasks: [...mains, proxy.Name], isOfGroup: true, sidecarOf: service }]
+        : [];
     });
     return [...ofGroup, ...sidecars, ...ofTasks];
   }
@@ -228,7 +236,7 @@ export class AllocationServices {
     const mayHaveStarted = (name: string): boolean => isRestored || Boolean(allocation.TaskStates?.[name]?.StartedAt);
     // The servers remove the services of an allocation that has ended.
     const hasEnded = (): boolean => [...states.values()].every(({ State }) => State === TaskStateName.dead);
-    this.#inherited ??= this.#services()
+    this.#inherited ??= [...this.#replaced, ...this.#services()]
       .filter(({ tasks }) => tasks.every(mayHaveStarted) && !hasEnded())
       .map((defined) => this.#keyOf(defined, defined.service));
   }
@@ -249,8 +257,7 @@ export class AllocationServices {
   #keyOf(defined: DefinedService, { Name, PortLabel }: Service): ServiceKey {
     const { allocation, environment } = this.#options;
     const ServiceName = environment(this.#taskOf(defined)).interpolate(Name);
-    const isOfGroup = defined.sidecarOf || this.#group.Services?.includes(defined.service);
-    const part = isOfGroup ? `group-${this.#group.Name}` : (defined.task?.Name ?? "");
+    const part = defined.isOfGroup ? `group-${this.#group.Name}` : (defined.task?.Name ?? "");
     return {
       ID: `_nomad-task-${allocation.ID}-${part}-${ServiceName}-${PortLabel}`,
       ServiceName,
@@ -276,7 +283,6 @@ export class AllocationServices {
     const tags = (canary && service.CanaryTags?.length ? service.CanaryTags : service.Tags) ?? [];
     const meta = canary && service.CanaryMeta ? service.CanaryMeta : service.Meta;
     const { address, port } = this.#resolveAddress(service, service.PortLabel, service.AddressMode, env);
-    const own = (this.#group.Services ?? []).includes(service);
     // If the allocation has no address of its own, a number is a port of the node, which the ingress must not publish.
     const isOwnPort = !/^\d+$/.test(service.PortLabel) || Object.values(this.#options.network()).includes(address);
     const row: ServiceRegistration = {
@@ -298,7 +304,7 @@ export class AllocationServices {
       }),
       ...(service.EnableTagOverride && { EnableTagOverride: true }),
       ...(service.HTTPS?.length && isOwnPort && !sidecarOf ? { HTTPS: service.HTTPS } : {}),
-      ...(own && meshFields(service, env)),
+      ...(defined.isOfGroup && !sidecarOf && meshFields(service, env)),
       ...(sidecarOf && sidecarFields(sidecarOf, this.#keyOf(defined, sidecarOf).ID, allocation, env)),
     };
     const checks = (service.Checks ?? []).map((check) => this.#check(service, check, row, env));
