@@ -48,6 +48,14 @@ test("checks that start again, after an update in place or a restart of the agen
   expect([after({ check: "pending" }), after({ check: "success" })]).toEqual(["unknown", "healthy"]);
 });
 
+test("checks that start again leave an allocation unhealthy, until they pass or its task starts again", () => {
+  const { after } = watch();
+  expect([after({ check: "failure" }), after({ check: "pending" })]).toEqual(["unhealthy", "unhealthy"]);
+  expect([after({ check: "success" }), after({ check: "pending" })]).toEqual(["starting", "unknown"]);
+  after({ check: "failure" });
+  expect(after({ check: "pending", StartedAt: "2027-01-15T09:00:00Z" })).toBe("unknown");
+});
+
 test("a container is not healthy until its engine confirms that it runs", async () => {
   let isRunning = false;
   const { after, clock } = watch(makeJob(), () => [Promise.resolve(isRunning)]);

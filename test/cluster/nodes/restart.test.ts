@@ -136,6 +136,24 @@ describe("the next agent continues", () => {
     expect([machine.lines("delayed").length, machine.lines("counted").length]).toEqual([1, 2]);
   });
 
+  test("to report an allocation as unhealthy while its check has no result yet", async () => {
+    const args = [
+      "-c",
+      `[ ! -e ${machine.path("sick-go")} ] || { echo >${machine.path("sick-probed")}; sleep 100; }; exit 2`,
+    ];
+    const check = block("check", { type: "script", command: "/bin/sh", args, interval: "1h", timeout: "1h" });
+    await machine.run("sick", machine.task("sick", block("service", { name: "sick" }, check)));
+    await machine.awaitState("sick", "sick", ({ State, Health }) => State === "running" && Health === "unhealthy");
+    await machine.cluster.kill("node", "SIGTERM");
+    await restartAgent(() => go("sick"));
+    await awaitNote("sick-probed");
+    await machine.send("PUT", `/v1/client/allocation/${(await machine.allocation("sick")).ID}/signal`, {
+      Signal: "SIGCONT",
+    });
+    const { Health } = await machine.awaitState("sick", "sick", ({ Events }) => Events?.at(-1)?.Type === "Signaling");
+    expect(Health).toBe("unhealthy");
+  });
+
   test.each([
     ["with a check", "gone"],
     ["without a check", "unchecked"],

@@ -104,7 +104,8 @@ export class AllocationRunner implements AllocationContext {
     this.#monitor = new HealthMonitor({
       ...watched,
       checkResults: () => this.checkResults(),
-      onChange: () => context.onChange(this),
+      failedStarts: stored?.failedStarts,
+      onChange: () => this.#save(),
     });
     this.#runLimit = new RunLimit(clock, stored?.startedAtMs, (limitNs) => this.#timeOut(limitNs));
     this.#rolling = new RollingRestarts({ ...watched, ordersRestarts, health: () => this.#monitor.health });
@@ -455,6 +456,7 @@ export class AllocationRunner implements AllocationContext {
       tasks: Object.fromEntries(this.#tasks.all.map((task) => [task.name, task.stored])),
       deploymentStatus: this.#health.status,
       startedAtMs: this.#runLimit.startedAtMs,
+      failedStarts: this.#monitor.failedStarts,
       intention: this.#tasks.intention,
       doubt: this.#doubt,
     });

@@ -12,6 +12,8 @@ interface HealthMonitorOptions {
   readonly checksHealthy: () => boolean;
   readonly checkResults: () => Readonly<Record<string, CheckResult>> | null;
   readonly confirmRunning: ConfirmRunning;
+  /** `failedStarts` as an earlier agent has stored it. */
+  readonly failedStarts?: string | undefined;
   readonly onChange: () => void;
   readonly clock: Clock;
 }
@@ -20,6 +22,8 @@ interface HealthMonitorOptions {
 export class HealthMonitor {
   /** Undefined for batch work, and where the operator judges the health. */
   health: PresentHealth | undefined;
+  /** The task starts that have failed a check, and have not passed since, although the checks may have started again. */
+  failedStarts: string | undefined;
   readonly #options: HealthMonitorOptions;
   /** The task starts that have been healthy for `min_healthy_time`, and have failed no check since. */
   #provenStarts: string | undefined;
@@ -28,6 +32,7 @@ export class HealthMonitor {
 
   constructor(options: HealthMonitorOptions) {
     this.#options = options;
+    this.failedStarts = options.failedStarts;
     this.#proof = new HealthProof(options.clock, options.confirmRunning, (starts) => {
       this.#provenStarts = starts;
       this.observe();
@@ -41,6 +46,7 @@ export class HealthMonitor {
     const starts = rules && startsOfRunningTasks(this.#options.owner.group.Tasks, this.#options.states());
     const health = rules && (starts === undefined ? PresentHealth.unhealthy : this.#ofRunningTasks(rules, starts));
     if (health === PresentHealth.unhealthy) this.#provenStarts = undefined;
+    this.failedStarts = health === PresentHealth.unhealthy ? starts : undefined;
     const isProving = health === PresentHealth.starting && (!rules?.checks || this.#options.checksHealthy());
     if (rules && starts !== undefined && isProving) this.#proof.count(starts, rules.minHealthyMs);
     else this.#proof.cancel();
@@ -72,7 +78,8 @@ export class HealthMonitor {
     if (checks && !checksHealthy()) {
       const results = Object.values(checkResults() ?? {}).filter(({ Mode }) => Mode === "healthiness");
       if (results.some(({ Status }) => Status === "failure")) return PresentHealth.unhealthy;
-      if (results.length === 0 || results.some(({ Status }) => Status === "pending")) return PresentHealth.unknown;
+      if (results.length === 0 || results.some(({ Status }) => Status === "pending"))
+        return starts === this.failedStarts ? PresentHealth.unhealthy : PresentHealth.unknown;
     }
     return starts === this.#provenStarts ? PresentHealth.healthy : PresentHealth.starting;
   }

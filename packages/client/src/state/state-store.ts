@@ -41,6 +41,8 @@ export interface StoredAllocation {
   deploymentStatus: AllocDeploymentStatus | null;
   /** When `max_run_duration` began to count. */
   startedAtMs?: number | undefined;
+  /** See `HealthMonitor`. */
+  failedStarts?: string | undefined;
   /** What is being done to all tasks. */
   intention?: "stop" | "restart" | undefined;
   /** Why the record may be out of date, so that the servers must confirm it before a task starts. */
