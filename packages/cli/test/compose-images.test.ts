@@ -17,6 +17,7 @@ function cluster(nodes: Nodes, registry?: string) {
   };
   const pullOn = (own: string, { Digests, Policy }) => {
     if (["outdated", "unreachable"].includes(own)) return { Status: own };
+    if (own === "restarting") return state.pulls < 2 ? { Status: "unreachable" } : present(state.registry, true);
     if (own === "pulling") return { Status: state.pulls < 50 ? own : "unreachable" };
     const failed = { Status: "failed", Error: "denied" };
     const canPull = own !== "failed" && state.registry !== undefined;
@@ -68,6 +69,13 @@ test("an unchanged service needs neither a node nor the registry", async () => {
   expect(await shop.run()).toEqual(["app@one", "one"]);
   expect([shop.pulls, shop.notes]).toEqual([0, []]);
   await expect(shop.run({ image: "other" })).rejects.toThrow("no node for it responds");
+});
+
+test("a new image waits for its only node, whose agent restarts", async () => {
+  const shop = cluster({ a: "" }, "one");
+  await shop.run();
+  Object.assign(shop, { nodes: { a: "restarting" }, registry: "two", pulls: 0 });
+  expect(await shop.run({ image: "other" })).toEqual(["app@two", "two"]);
 });
 
 test("a node that cannot pull stops the release of a running service, but not its first one", async () => {

@@ -12,7 +12,7 @@ import {
   type PullPolicy,
   REVISION_META,
 } from "@steppe/compose";
-import { groupBy, StatusError } from "@steppe/shared";
+import { groupBy, sleep, StatusError, systemClock } from "@steppe/shared";
 import { type ImageReport, isStoredImage, type Job, type NodeImage } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
@@ -22,6 +22,10 @@ import { readThroughOutage } from "../../outage.js";
 import type { Project } from "./project.js";
 
 const MEND_NODE = ". Mend that node, or make it ineligible";
+const AWAIT_NODE = ". Nothing was changed. See `steppe cluster health`, and run this again when its node is back";
+/** Long enough for a restart of a node's agent. */
+const SILENCE_MAX_MS = 30_000;
+const RETRY_MS = 1000;
 
 /** One task of the project, with its image. */
 interface Use {
@@ -178,7 +182,8 @@ async function provide(
     if (use.isRunning && !known && isStoredImage(name))
       throw errors.invalid({ reason: `${task}: no node for it responds and is upgraded, to load the built image` });
     // Without the image's VOLUMEs, a service with storage could start on an empty directory.
-    if (before && !known) throw errors.invalid({ reason: `${task}: no node for it responds, to pull ${name}` });
+    if (before && !known)
+      throw errors.invalid({ reason: `${task}: no node for it responds, to pull ${name}${AWAIT_NODE}` });
     if (use.isChanged || policy === "always") warn(`no node for it responds, to pull ${name}.`);
     return known;
   }
@@ -226,7 +231,10 @@ async function agree(
   };
 }
 
-/** Waits until no node pulls any more. Undefined if the servers are too old for the request. */
+/**
+ * Waits until no node pulls any more, and for a changed service until one responds. Undefined if the servers are too
+ * old for the request.
+ */
 async function askNodes(
   invocation: Invocation,
   use: Pick<Use, "task" | "name" | "policy" | "jobID" | "group"> & Partial<Use>,
@@ -238,7 +246,8 @@ async function askNodes(
   const Constraints = (group.Constraints ?? []).filter(({ RTarget }) => RTarget !== NO_NODE);
   const pull = { Image: name, Digests: [...digests], Policy: policy, Attempt: randomUUID() };
   const body = { ...pull, JobID: jobID, TaskGroup: group.Name, Constraints };
-  for (let isShown = false; ; isShown = true) {
+  const deadlineMs = systemClock.monotonicMs() + SILENCE_MAX_MS;
+  for (let shown = ""; ;) {
     const response = await readThroughOutage(invocation, () => invocation.api.request("pullImage", { body })).catch(
       (error: unknown) => {
         if (!(error instanceof StatusError) || error.statusCode !== 404) throw error;
@@ -248,9 +257,15 @@ async function askNodes(
     if (!response) return undefined;
     const failure = response.Nodes.find(({ Status }) => Status === "failed");
     if (failure && needsAll) throw refusal(use, failure, response.Nodes.length > 1 ? MEND_NODE : "");
-    const pulling = response.Nodes.filter(({ Status }) => Status === "pulling").map(({ NodeName }) => NodeName);
-    if (pulling.length === 0) return response.Nodes;
-    if (!isShown) invocation.out.line(`    ${nowText()}: ${task}: pulling ${name} on ${pulling.join(", ")}`);
+    const isSilent = response.Nodes.every(({ Status }) => Status === "unreachable");
+    const mayWait = isSilent && use.isChanged === true && systemClock.monotonicMs() < deadlineMs;
+    const awaited = response.Nodes.filter(({ Status }) => mayWait || Status === "pulling");
+    if (awaited.length === 0) return response.Nodes;
+    const activity = mayWait ? "waiting for a response from" : `pulling ${name} on`;
+    const names = awaited.map(({ NodeName }) => NodeName).join(", ");
+    if (shown !== activity) invocation.out.line(`    ${nowText()}: ${task}: ${activity} ${names}`);
+    shown = activity;
+    if (mayWait) await sleep(systemClock, RETRY_MS);
   }
 }
 
