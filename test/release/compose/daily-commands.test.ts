@@ -191,7 +191,7 @@ unlessMissing(missingForDockerMachine).describe("the daily commands, with a team
     await machine.killAgent();
     machine.startAgent();
     expect(await outcome).toMatchObject({ code: 1, output: expect.stringContaining("may have done a part") });
-    await until(() => machine.containers("migrate").length === 0, "the command's end");
+    expect(machine.containers("migrate")).toEqual([]);
     expect(await inside("db", "cat /notes/runs")).toBe("begun\n");
     expect((await machine.steppe("cluster health")).output).not.toContain("~run-");
   });

@@ -19,6 +19,7 @@ import {
 } from "@steppe/compose";
 import { errorMessage, NS_PER_MS, StatusError } from "@steppe/shared";
 import {
+  AllocClientStatus,
   AWAITING_ATTACH,
   canonicalizeJob,
   clientTerminal,
@@ -47,6 +48,8 @@ import { readStorageValues, readValues, storeValues } from "./values.js";
 
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 const PLACEMENT_PATIENCE_MS = 45_000;
+/** Long enough for a restart of the agent, and the default `stop_grace_period`. */
+const STOP_PATIENCE_MS = 30_000;
 /** Another command stores its variables before it registers its job. */
 const LEFTOVER_AGE_MS = 3_600_000;
 
@@ -79,7 +82,7 @@ export async function runOneOff(invocation: Invocation): Promise<number> {
   let goesOn = false;
   try {
     await registered;
-    const code = await attach(invocation, job, task, request);
+    const code = await attach(invocation, job, task, request, () => (goesOn = true));
     // A node reports 1 in place of the 0 of a command that it has stopped, unless it is of an earlier release.
     if (!request.detaches) return code <= 1 && (await wasStopped(invocation, job)) ? EXIT.failed : code;
     goesOn = true;
@@ -178,12 +181,13 @@ async function register(invocation: Invocation, oneOff: ProjectJob): Promise<voi
   await invocation.api.request("registerJob", { body: { Job: oneOff.job, EnforceIndex: true, JobModifyIndex: 0 } });
 }
 
-/** Resolves with the command's exit code. */
+/** Resolves with the command's exit code. `keepJob` is for a command that may still run, which `ps` has to list. */
 async function attach(
   invocation: Invocation,
   job: NamespacedId,
   task: string,
   { tty, readsInput, detaches }: OneOffRequest,
+  keepJob: () => void,
 ): Promise<number> {
   const allocation = await awaitTask(invocation, job, task);
   const request = byId(allocation, { task, attach: true, detach: detaches });
@@ -191,14 +195,34 @@ async function attach(
     return await connectTerminal(invocation.with([], { t: tty, i: readsInput }), "execAllocation", request);
   } catch (error) {
     if (error instanceof StatusError) throw error;
-    const reason = `${errorMessage(error)}. The command is stopped, and may have done a part of its work`;
-    if (!reason.includes(FAILED_ATTACHED_START)) throw errors.invalid({ reason }, error);
-    return wait<never>(invocation, async (state) => {
-      const now = await state.watch("getAllocation", { id: allocation.ID });
-      if (clientTerminal(now) || state.hasLasted(PLACEMENT_PATIENCE_MS)) throw notStarted(task, failureReason(now));
-      return waitingFor();
-    });
+    if (errorMessage(error).includes(FAILED_ATTACHED_START))
+      return wait<never>(invocation, async (state) => {
+        const now = await state.watch("getAllocation", { id: allocation.ID });
+        if (clientTerminal(now) || state.hasLasted(PLACEMENT_PATIENCE_MS)) throw notStarted(task, failureReason(now));
+        return waitingFor();
+      });
+    const hasEnded = await stopAndConfirm(invocation, job, allocation).catch(() => false);
+    if (!hasEnded) keepJob();
+    const outcome = hasEnded
+      ? "The command is stopped, and may have done a part of its work"
+      : `The command may still run, because node ${allocation.NodeName} has not confirmed its end. ` +
+        "Before you repeat it, see `steppe compose ps -a`";
+    throw errors.invalid({ reason: `${errorMessage(error)}. ${outcome}` }, error);
   }
+}
+
+/** A container outlives its node's agent, and only the next one stops it. Resolves with whether that has happened. */
+async function stopAndConfirm(
+  invocation: Invocation,
+  job: NamespacedId,
+  { ID, NodeName }: RowOf<"listJobAllocations">,
+): Promise<boolean> {
+  await readThroughOutage(invocation, () => invocation.api.find("deregisterJob", byId(job)));
+  return wait(invocation, async (state) => {
+    const now = await state.watch("getAllocation", { id: ID });
+    if (clientTerminal(now)) return now.ClientStatus !== AllocClientStatus.lost;
+    return state.hasLasted(STOP_PATIENCE_MS) ? false : waitingFor(`node ${NodeName} to stop the command`);
+  });
 }
 
 /** Many programs exit with 0 after SIGTERM, although `down` or a drain has interrupted their work. */

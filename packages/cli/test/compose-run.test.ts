@@ -1,0 +1,34 @@
+// test/release/compose/daily-commands.test.ts has real containers, but its only agent is also the server.
+import { expect, test } from "@jest/globals";
+import { AWAITING_ATTACH, canonicalizeJob, decodeJob } from "@steppe/structs";
+
+import { answeredCall } from "./answered-call.js";
+
+const Tasks = [{ Name: "web", Driver: "docker", Config: { image: "app:1" } }];
+const MAIN = canonicalizeJob(
+  decodeJob({ ID: "shop", Meta: { compose_project: "shop" }, TaskGroups: [{ Name: "web", Tasks }] }),
+);
+const TaskStates = { web: { Events: [{ DisplayMessage: AWAITING_ATTACH }] } };
+const COPY = { ID: "copy", Namespace: "default", NodeName: "node-1", ClientStatus: "pending", TaskStates };
+
+test.each([
+  ["complete", "The command is stopped", ["stop", "purge"]],
+  ["lost", "The command may still run, because node node-1 has not confirmed its end", ["stop"]],
+])("a command that has lost its connection, and is then %s, says: %s", async (ClientStatus, text, expected) => {
+  const removals: string[] = [];
+  const shown = await answeredCall(
+    ({ method, url = "", socket }, response) => {
+      const path = url.replace(/\?.*/, "");
+      if (path.endsWith("/exec")) return void socket.destroy();
+      if (method === "DELETE" && path.startsWith("/v1/job/")) removals.push(url.includes("purge") ? "purge" : "stop");
+      const known = { "/v1/jobs": [MAIN], "/v1/job/shop": MAIN, "/v1/allocation/copy": { ...COPY, ClientStatus } };
+      response.setHeader("Content-Type", "application/json");
+      response.end(`${JSON.stringify(path.endsWith("/allocations") ? [COPY] : (known[path] ?? []))}\n`);
+    },
+    ["compose", "run", "-p", "shop"],
+    200,
+    ["web", "sh"],
+  );
+  expect(shown).toMatchObject({ code: 1, err: expect.stringContaining(text) });
+  expect(removals).toEqual(expected);
+});
