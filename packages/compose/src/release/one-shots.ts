@@ -45,7 +45,10 @@ function nextAttempt({ job }: OneShot, last: LastRun): JobToRegister {
 export const awaitEarlierRuns: Stage = (situation) => {
   for (const oneShot of situation.wanted.translation.oneShots.filter(({ mustComplete }) => mustComplete)) {
     const { status, job, allocations } = lastRunOf(situation, oneShot);
-    if (status !== "due" || job?.Stop || !allocations.some(isRunning)) continue;
+    if (status !== "due" || job?.Stop) continue;
+    const absence = followAbsence(situation, oneShot);
+    if (absence) return absence;
+    if (!allocations.some(isRunning)) continue;
     const { ID } = oneShot.job;
     const text = `Waiting for the earlier run of ${oneShot.service}. ${situation.command("stop", ID)} ends it`;
     situation.showProgress(ID, text);
@@ -53,6 +56,19 @@ export const awaitEarlierRuns: Stage = (situation) => {
   }
   return undefined;
 };
+
+/** The servers start no migration beside one of any version whose node does not respond, for up to a day. */
+function followAbsence(situation: Situation, { service, job: { ID } }: OneShot): Step | undefined {
+  const away = situation.job(ID).allocations.find((each) => each.ClientStatus === "unknown" && !each.NextAllocation);
+  const awayMs = situation.lastedMs(`away ${ID}`, away !== undefined);
+  if (!away) return undefined;
+  situation.showProgress(ID, `${service}: its node ${away.NodeName} does not respond`);
+  if (awayMs <= PLACEMENT_PATIENCE_MS) return WAIT;
+  const advice =
+    `See \`steppe node status ${away.NodeName}\`, and run the same command again. ` +
+    `If that machine is off, ${situation.command("stop -purge", ID)} gives the run up first`;
+  return situation.end(2, `${service} may still run, because its node does not respond. ${advice}`);
+}
 
 /** Without `isAwaited`, the stage ends when the job is registered. */
 export const runOnce =
@@ -97,13 +113,8 @@ function followRun(situation: Situation, oneShot: OneShot, { status, allocations
   const mayLeave = !mustComplete && !situation.wanted.options.waits;
   if (situation.lastedMs("running", allocations.some(isRunning)) > UNAWAITED_PATIENCE_MS && mayLeave)
     return void situation.say("heading", `${service} still runs. ${situation.command("logs", ID)} shows its output`);
-  // Such a run would be `unknown` for as long as its storage waits for the node.
-  const away = allocations.find(({ ClientStatus, NextAllocation }) => ClientStatus === "unknown" && !NextAllocation);
-  if (away) situation.showProgress(ID, `${service}: its node ${away.NodeName} does not respond`);
-  if (situation.lastedMs("away", away !== undefined) > PLACEMENT_PATIENCE_MS && away) {
-    const advice = `See \`steppe node status ${away.NodeName}\`, and run the same command again`;
-    return situation.end(2, `${service} may still run, because its node does not respond. ${advice}`);
-  }
+  const absence = followAbsence(situation, oneShot);
+  if (absence) return absence;
   const evaluation = obstacleOf(situation.job(ID));
   const groups = Object.keys(evaluation?.FailedTGAllocs ?? {});
   if (evaluation) situation.notes.push({ kind: "obstacles", evaluation, groups });

@@ -1,3 +1,4 @@
+import { NS_PER_SECOND } from "@steppe/shared";
 import { type JobInput, PROJECT_META, type VolumeBackup } from "@steppe/structs";
 
 import type { LoadedProject } from "../model/load-project.js";
@@ -18,6 +19,8 @@ import type { Variable } from "./values.js";
 
 /** With this length, the paths of a job's variables stay within their 128 characters. */
 const JOB_ID_MAX = 63;
+/** A container outlives its agent and the link to its node, and two runs of a migration at once can damage data. */
+const WITHOUT_SECOND_COPY = { LostAfter: 86_400 * NS_PER_SECOND, Replace: false };
 
 export type NamedGroup = GroupInput & { Name: string };
 
@@ -171,13 +174,16 @@ function translateUnits(context: Context, units: readonly Unit[]): Jobs {
       const volumes = [unit, ...needs].flatMap((each) => volumeUses(members.get(each) ?? []));
       const volumeIDs = [...new Set(volumes.map((use) => context.target.volumes.get(use.name) ?? ""))].sort();
       job.Meta[REVISION_META] = digest(JSON.stringify([job, volumeIDs]), 16);
+      const mustComplete = awaitedAs(unit).includes("service_completed_successfully");
+      // Not a part of the revision, because it is no reason to run again. Any other run may be meant to last.
+      if (mustComplete) for (const group of job.TaskGroups) group.Disconnect = WITHOUT_SECOND_COPY;
       return {
         job,
         variables,
         service,
         needs: needs.filter(({ runsOnce }) => !runsOnce).map((each) => each.name),
         isBeforeRelease: beforeRelease.has(unit),
-        mustComplete: awaitedAs(unit).includes("service_completed_successfully"),
+        mustComplete,
       };
     });
   const main = services.length === 0 ? undefined : jobOf(name, "service", services);

@@ -1,6 +1,6 @@
 import { expect, test } from "@jest/globals";
 
-import { runOnce } from "../../src/release/one-shots.js";
+import { awaitEarlierRuns, runOnce } from "../../src/release/one-shots.js";
 import { Situation } from "../../src/release/situation.js";
 import { PLACEMENT_PATIENCE_MS } from "../../src/release/watch.js";
 import { REVISION_META } from "../../src/translation/revision.js";
@@ -18,14 +18,13 @@ const MIGRATION = { service: "migrate", job: JOB, mustComplete: true, isBeforeRe
 const WANTED = { namespace: "default", translation: { name: "shop" }, options: {} };
 
 /** The decision about a migration that has had this status for longer than the command's patience. */
-function decideAfterPatience(ClientStatus: string) {
+function decideAfterPatience(ClientStatus: string, stage = runOnce(MIGRATION, true), wanted = WANTED) {
   const allocation = { Name: "migrate[0]", NodeName: "node-1", JobVersion: 0, DesiredStatus: "run", ClientStatus };
   const job = { versions: [JOB], deployments: [], evaluations: [], allocations: [allocation] };
   const observed = { jobs: new Map([[JOB.ID, job]]) };
   const own = {};
-  const stage = runOnce(MIGRATION, true);
-  stage(new Situation(WANTED, observed, { watchedMs: 0, own }, {}));
-  const later = new Situation(WANTED, observed, { watchedMs: PLACEMENT_PATIENCE_MS + 1, own }, {});
+  stage(new Situation(wanted, observed, { watchedMs: 0, own }, {}));
+  const later = new Situation(wanted, observed, { watchedMs: PLACEMENT_PATIENCE_MS + 1, own }, {});
   return { step: stage(later), lastNote: later.notes.at(-1) };
 }
 
@@ -37,4 +36,12 @@ test("a release does not wait until lost_after for a migration on a disconnected
   const { step, lastNote } = decideAfterPatience("unknown");
   expect(step).toEqual({ kind: "end", code: 2 });
   expect(lastNote.text).toMatch(/migrate may still run.*steppe node status node-1/);
+});
+
+test("a changed migration does not take the place of one on a disconnected node", () => {
+  const oneShots = [{ ...MIGRATION, job: { ...JOB, Meta: { [REVISION_META]: "2" } } }];
+  const wanted = { ...WANTED, translation: { name: "shop", oneShots } };
+  const { step, lastNote } = decideAfterPatience("unknown", awaitEarlierRuns, wanted);
+  expect(step).toEqual({ kind: "end", code: 2 });
+  expect(lastNote.text).toContain("`steppe job stop -purge shop-migrate` gives the run up");
 });
