@@ -85,6 +85,46 @@ test("without an agent the tasks are stopped, and the next agent reports that as
   expect([machine.lines("done").length, stillRuns(machine, "plain")]).toEqual([1, true]);
 });
 
+test.each([
+  ["still want it", { heartbeat_grace: "1h" }, "running"],
+  ["have given it up", { min_heartbeat_ttl: "1s", heartbeat_grace: "1s" }, "lost"],
+])(
+  "work that finishes without an agent does not run again for its helpers, if the servers %s",
+  async (_, server, seen) => {
+    machine = await Machine.start({}, undefined, {}, server);
+    const finish = machine.path("finish");
+    const script = (name: string) =>
+      `echo $$ >>${machine.path(`${name}-pid`)}; until [ -e ${finish} ]; do sleep 0.1; done`;
+    const sidecar = (name: string) =>
+      notingTask(machine, name, block("lifecycle", { hook: "prestart", sidecar: true }));
+    const groups = {
+      main: machine.task("main", "", script("main")) + sidecar("proxy"),
+      leader: machine.task("leader", "leader = true", script("leader")) + notingTask(machine, "follower"),
+      half: machine.task("half", "", script("half")) + notingTask(machine, "unfinished") + sidecar("shipper"),
+    };
+    const ids: Record<string, string> = {};
+    for (const [name, tasks] of Object.entries(groups)) ids[name] = await run(name, stopAfter("1s") + tasks, "batch");
+    const helpers = ["proxy", "follower", "unfinished", "shipper"];
+    for (const name of helpers) await machine.awaitStarts(`${name}-seconds`, 1);
+
+    await machine.cluster.kill("node", "SIGKILL");
+    writeFileSync(finish, "");
+    for (const name of helpers) await awaitExit(machine, name);
+    for (const name of Object.keys(groups)) await machine.awaitStatus(name, seen);
+    machine.startAgent();
+
+    await machine.awaitStarts("unfinished", 2);
+    for (const name of ["main", "leader"]) {
+      const finished = await until(async () => {
+        const { Finished } = await machine.send<{ Finished: object[] | null }>("GET", `/v1/job/${name}/runs`);
+        return Finished?.[0];
+      }, `the end of ${name}`);
+      expect([name, machine.lines(name).length, (await machine.allocation(name)).ID]).toEqual([name, 1, ids[name]]);
+      expect(finished).toMatchObject({ Status: "complete" });
+    }
+  },
+);
+
 test("the tasks of an agent that hangs are stopped, and it does not restart them when it continues", async () => {
   machine = await Machine.start();
   const limit = stopAfter("2s") + RESTART_AT_ONCE;

@@ -1,5 +1,5 @@
 import { must } from "@steppe/shared";
-import { isMeshSidecar, type Task, type TaskGroup, type TaskState, TaskStateName } from "@steppe/structs";
+import { isMeshSidecar, type Task, type TaskGroup, type TaskState, TaskStateName, wasCutShort } from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
 import type { StoredProgress, StoredTask } from "../state/state-store.js";
@@ -154,9 +154,26 @@ export class AllocationTasks {
       const leader = all.find((task) => this.definitionOf(task.name)?.Leader && !task.dead);
       if (leader && !end) leader.kill();
       else this.#killAll();
+      if (end) this.#recordFinishedWork(end);
     } else if (end) this.#killAll(end);
     if (this.#shutdown === "stopping") this.#stopForShutdown();
     if (this.#mayStart) for (const phase of open) this.#gates.get(phase)?.open();
+  }
+
+  /**
+   * A stop can reach the tasks that only serve others before the agent knows that those have finished, as when no agent
+   * ran. They get the event of an ordinary end afterwards, without which the servers would run the work again.
+   */
+  #recordFinishedWork(end: StopCause): void {
+    if (end.kind === "siblingFailed") return;
+    const onlyServes = ({ name }: TaskRunner): boolean => {
+      const task = this.definitionOf(name);
+      if (!task || taskPhase(task) === "poststop") return false;
+      return end.kind === "leaderDead" ? !task.Leader : task.Lifecycle?.Sidecar === true;
+    };
+    const stopped = this.all.filter((task) => task.dead && wasCutShort(task.state));
+    // Each event leads here again, for the next task.
+    if (stopped.every(onlyServes)) stopped[0]?.emit(events.siblingExited(end));
   }
 
   #stopForShutdown(): void {

@@ -1,4 +1,5 @@
 import type { Allocation } from "./allocations/allocation.js";
+import type { TaskState } from "./allocations/task-state.js";
 import type { Deployment } from "./deployments.js";
 import type { Evaluation } from "./evaluations/evaluation.js";
 import type { Job, JobInput } from "./jobs/job.js";
@@ -244,19 +245,22 @@ export const hasSucceeded = (
   alloc.ClientStatus === AllocClientStatus.complete &&
   alloc.DesiredStatus === AllocDesiredStatus.run &&
   alloc.ClientDescription !== RUN_LIMIT_DESCRIPTION &&
-  !wasCutShort(alloc);
+  !Object.values(alloc.TaskStates ?? {}).some(wasCutShort);
+
+/** The task only served others, which have ended: it is a sidecar, or its group has a leader task. */
+const hasOutlivedItsUse = ({ Events }: TaskState): boolean =>
+  Events?.some(({ Type }) => Type === "Main Tasks Dead" || Type === "Leader Task Dead") ?? false;
 
 /**
- * Whether a task was ended by a stop, and not by the end of the tasks that it serves. A restore can make the servers
- * want an allocation that they have stopped since the snapshot, so `DesiredStatus` alone does not tell.
+ * Whether a dead task was ended by a stop, and not by the end of the tasks that it serves. A restore can make the
+ * servers want an allocation that they have stopped since the snapshot, so `DesiredStatus` alone does not tell.
  */
-const wasCutShort = ({ TaskStates }: Pick<Allocation, "TaskStates">): boolean =>
-  Object.values(TaskStates ?? {}).some((state) => {
-    const types = state?.Events?.map(({ Type }) => Type) ?? [];
-    if (types.length === 0 || types.includes("Main Tasks Dead") || types.includes("Leader Task Dead")) return false;
-    const hasRun = Boolean(state.StartedAt) || types.includes("Terminated");
-    return !hasRun || types.at(-1) === "Killed" || types.at(-1) === "Restarting";
-  });
+export function wasCutShort(state: TaskState | null | undefined): boolean {
+  const types = state?.Events?.map(({ Type }) => Type) ?? [];
+  if (!state || types.length === 0 || hasOutlivedItsUse(state)) return false;
+  const hasRun = Boolean(state.StartedAt) || types.includes("Terminated");
+  return !hasRun || types.at(-1) === "Killed" || types.at(-1) === "Restarting";
+}
 
 /** Like `hasSucceeded`, but also true if a stop has reached the servers or the node after the tasks had finished. */
 export function hasDoneItsWork(
@@ -265,7 +269,7 @@ export function hasDoneItsWork(
   if (hasSucceeded(alloc)) return true;
   if (alloc.ClientStatus !== AllocClientStatus.complete || alloc.ClientDescription === RUN_LIMIT_DESCRIPTION)
     return false;
-  const states = Object.values(alloc.TaskStates ?? {}).filter(Boolean);
+  const states = Object.values(alloc.TaskStates ?? {}).filter((state) => state && !hasOutlivedItsUse(state));
   return (
     states.length > 0 &&
     states.every(

@@ -384,8 +384,8 @@ const endedWith = (...Events: object[]) => ({ TaskStates: { t: { State: "dead", 
 const EXITED = { Type: "Terminated", ExitCode: 0 };
 
 /** Loses a batch allocation on node A, and starts its replacement on node B. */
-async function replaceBatch() {
-  const original = await lose(jobOf("j", ONCE, { Type: "batch" }));
+async function replaceBatch(group = {}) {
+  const original = await lose(jobOf("j", { ...ONCE, ...group }, { Type: "batch" }));
   await cluster.addNode(B);
   await cluster.pass(2);
   const [replacement] = cluster.live("j");
@@ -426,6 +426,21 @@ test.each([
   expect(rowOf(original)).toMatchObject({ DesiredStatus: "run", ClientStatus: "complete" });
   expect([cluster.allocations("j").length, liveIDs()]).toEqual([2, []]);
   expect((await cluster.server.get("/v1/job/j/runs")).json.Finished).toMatchObject([{ Status: "complete" }]);
+});
+
+test.each([
+  ["Main Tasks Dead", [EXITED], "run"],
+  ["Leader Task Dead", [EXITED], "run"],
+  ["Main Tasks Dead", [{ Type: "Killing" }, EXITED, { Type: "Killed" }], "stop"],
+])("a task that was killed for %s does not decide whether a late result counts (%#)", async (Type, main, wanted) => {
+  const [task] = jobOf("j").TaskGroups[0].Tasks;
+  const { original, replacement } = await replaceBatch({ Tasks: [task, { ...task, Name: "helper" }] });
+  await bringBack();
+  const [helper] = Object.values(endedWith({ Type }, { Type: "Killing" }, EXITED, { Type: "Killed" }).TaskStates);
+  await cluster.report(original, "complete", { TaskStates: { ...endedWith(...main).TaskStates, helper } });
+  await cluster.report(replacement, "failed");
+  await cluster.pass(60);
+  expect(rowOf(original).DesiredStatus).toBe(wanted);
 });
 
 test("work that its node has stopped is no late success, even if it exits with 0", async () => {
