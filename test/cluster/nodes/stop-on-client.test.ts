@@ -160,6 +160,20 @@ test("the replacement does not run beside the old copy, also with a short heartb
   expect(machine.lines("found")).toEqual(["alone", "alone"]);
 });
 
+test("a task is stopped whose agent has died while it started it", async () => {
+  machine = await Machine.start();
+  await machine.cluster.kill("node", "SIGTERM");
+  machine.startAgent(undefined, { fault: "diesInStart" });
+  await machine.submit("work", stopAfter("3s") + notingTask(machine, "work"), "batch");
+  await machine.awaitStarts("work-pid", 1);
+  const { ID } = await machine.allocation("work");
+  await awaitExit(machine, "work");
+  machine.startAgent();
+  expect(await outcomeOf(machine, ID, "work")).toMatchObject({ ClientStatus: "complete", Restarts: 0 });
+  // The work has exited with 0, but was interrupted.
+  await machine.awaitStarts("work", 2);
+});
+
 test("with the servers in reach, a restart or a pause stops nothing, also if it is a little over the limit", async () => {
   machine = await Machine.start();
   await run("plain", notingTask(machine, "plain"));

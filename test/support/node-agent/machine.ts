@@ -8,6 +8,7 @@ import { until } from "../until.js";
 import { Processes } from "../processes/processes.js";
 
 const BOOT_ID = new URL("boot-id.mjs", import.meta.url).href;
+const AGENT_FAULTS = new URL("agent-faults.mjs", import.meta.url).href;
 const WALL_CLOCK = new URL("wall-clock.mjs", import.meta.url).href;
 
 /** Writes `block("restart", { attempts: 0 })` as HCL. */
@@ -64,10 +65,10 @@ export class Machine {
     return this.cluster.agent("node").dataDir;
   }
 
-  /** `aheadMs`: by how much the agent's wall clock is ahead. */
-  startAgent(program?: string, { aheadMs = 0 } = {}): void {
-    const env = { TEST_BOOT_ID: `boot ${this.#boots}`, TEST_AHEAD_MS: String(aheadMs) };
-    const preload = aheadMs === 0 ? [BOOT_ID] : [BOOT_ID, WALL_CLOCK];
+  /** `aheadMs`: by how much the agent's wall clock is ahead. `fault`: one of `agent-faults.mjs`. */
+  startAgent(program?: string, { aheadMs = 0, fault = "" } = {}): void {
+    const env = { TEST_BOOT_ID: `boot ${this.#boots}`, TEST_AHEAD_MS: String(aheadMs), TEST_FAULT: fault };
+    const preload = [BOOT_ID, ...(aheadMs === 0 ? [] : [WALL_CLOCK]), ...(fault ? [AGENT_FAULTS] : [])];
     this.cluster.start("node", { preload, env, ...(program && { program }) });
   }
 

@@ -57,6 +57,8 @@ export class AllocationSet {
   #closed = false;
   /** Called after each change of an allocation's state. */
   onChange: ((runner: AllocationRunner) => void) | undefined;
+  /** A task runs only when this has resolved. */
+  beforeLaunch: RunnerContext["beforeLaunch"];
 
   constructor(options: {
     context: Omit<RunnerContext, "onChange" | "runnerOf" | "runners">;
@@ -75,6 +77,7 @@ export class AllocationSet {
     this.#context = {
       ...options.context,
       onChange: (runner) => this.#changed(runner),
+      beforeLaunch: (launch) => this.beforeLaunch?.(launch),
       runnerOf: (id) => this.#runners.get(id),
       runners: () => this.#runners.values(),
     };

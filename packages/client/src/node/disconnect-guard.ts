@@ -1,16 +1,20 @@
-import { BACKGROUND, type Clock, inBackground, type Logger, NS_PER_MS, type Timer } from "@steppe/shared";
+import type { TaskLocation } from "@steppe/drivers";
+import { BACKGROUND, type Clock, inBackground, type Logger, NS_PER_MS, pause, type Timer } from "@steppe/shared";
 import type { ClientStopTimes } from "@steppe/structs";
 
 import type { AllocationRunner } from "../runners/allocation-runner.js";
+import type { TaskRunner } from "../runners/task-runner.js";
+import type { TaskLaunch } from "../runners/task-setup.js";
 import type { Registration } from "../servers/registration.js";
 import { deadlineIn } from "../tasks/deadline.js";
 import * as events from "../tasks/task-events.js";
-import type { TaskStop } from "../watchdog/messages.js";
+import type { TaskStop, WatchedTask } from "../watchdog/messages.js";
 import type { Watchdog } from "../watchdog/watchdog.js";
 import type { AllocationSet } from "./allocation-set.js";
 import { type KillRules, watchedTasksOf } from "./watched-tasks.js";
 
 const INTERVAL_MS = 1_000;
+const LAUNCH_POLL_MS = 25;
 /** After so long, the log explains why tasks do not start. */
 const EXPLAIN_AFTER_MS = 5_000;
 /** A longer time between two checks shows that the agent has stood still. */
@@ -24,7 +28,7 @@ const UNREACHABLE = "the servers have been unreachable for too long: stopping an
 const BY_WATCHDOG = "this node has sent no heartbeat for too long: its watchdog has stopped an allocation";
 
 export interface DisconnectGuardOptions extends KillRules {
-  readonly allocations: Pick<AllocationSet, "get" | "values" | "onChange">;
+  readonly allocations: Pick<AllocationSet, "get" | "values" | "onChange" | "beforeLaunch">;
   readonly registration: Pick<Registration, "lastContactMs" | "heartbeatDueMs" | "listen">;
   readonly watchdog: Watchdog;
   /** The node's `start_without_servers_after`. */
@@ -41,6 +45,7 @@ export interface DisconnectGuardOptions extends KillRules {
 export class DisconnectGuard {
   readonly #options: DisconnectGuardOptions;
   readonly #stopped = new WeakSet<AllocationRunner>();
+  readonly #launches = new WeakMap<TaskRunner, TaskLocation>();
   #startedMs = 0;
   #checkedMs = 0;
   /** When the agent started, or continued after a pause. Undefined once a server has responded since. */
@@ -59,6 +64,7 @@ export class DisconnectGuard {
     this.#startedMs = this.#checkedMs = this.#resumedMs = clock.monotonicMs();
     watchdog.onStops((stops) => this.#recordStops(stops));
     allocations.onChange = (runner) => runner.stopTimes && this.#renewSoon();
+    allocations.beforeLaunch = (launch) => this.#coverLaunch(launch);
     registration.listen({
       onContact: () => {
         this.#resumedMs = undefined;
@@ -139,6 +145,29 @@ export class DisconnectGuard {
     }
   }
 
+  /** Resolves when the watchdog would find the task, and has the time to stop it. */
+  async #coverLaunch({ allocationId, taskName, location, signal }: TaskLaunch): Promise<void> {
+    const { allocations, watchdog, clock } = this.#options;
+    const runner = allocations.get(allocationId);
+    const [task, times] = [runner?.tasks.get(taskName), runner?.stopTimes];
+    if (!runner || !task || !times || !this.#watchedTasksOf(runner).some((watched) => watched.task === taskName))
+      return;
+    this.#launches.set(task, location);
+    this.#renew();
+    let explainAtMs = clock.monotonicMs() + EXPLAIN_AFTER_MS;
+    while (!watchdog.hasOrders || clock.monotonicMs() - this.#dueMs >= times.lastStartMs) {
+      await pause(clock, LAUNCH_POLL_MS, signal);
+      signal.throwIfAborted();
+      if (watchdog.hasOrders || clock.monotonicMs() < explainAtMs) continue;
+      task.emit(events.waitingForWatchdog());
+      explainAtMs = Infinity;
+    }
+  }
+
+  #watchedTasksOf(runner: AllocationRunner): WatchedTask[] {
+    return watchedTasksOf(runner, this.#options, this.#launches);
+  }
+
   #renewSoon(): void {
     if (this.#isRenewalQueued) return;
     this.#isRenewalQueued = true;
@@ -150,7 +179,7 @@ export class DisconnectGuard {
 
   #renew(): void {
     const { allocations, watchdog } = this.#options;
-    const tasks = [...allocations.values()].flatMap((runner) => watchedTasksOf(runner, this.#options));
+    const tasks = [...allocations.values()].flatMap((runner) => this.#watchedTasksOf(runner));
     watchdog.watch(this.#dueMs, tasks);
   }
 }

@@ -36,9 +36,10 @@ import { RollingRestarts } from "./rolling-restart.js";
 import { RunLimit } from "./run-limit.js";
 import { shutdownDelayNs } from "./shutdown-delay.js";
 import { TaskRunner } from "./task-runner.js";
+import type { TaskSetupOptions } from "./task-setup.js";
 
 /** What all allocation runners of a node share. */
-export interface RunnerContext extends NodeFacilities {
+export interface RunnerContext extends NodeFacilities, Pick<TaskSetupOptions, "beforeLaunch"> {
   /** Called when the allocation's state has changed and must be reported to the servers. */
   onChange: (runner: AllocationRunner) => void;
   /** The runner of another allocation on this node, if there is one. */

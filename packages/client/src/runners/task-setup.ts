@@ -1,4 +1,4 @@
-import type { Driver, TaskConfig, TaskDirectories } from "@steppe/drivers";
+import type { Driver, TaskConfig, TaskDirectories, TaskLocation } from "@steppe/drivers";
 import type { TaskOwner } from "@steppe/linux";
 import { type Clock, errorMessage, inBackground, type Logger, NS_PER_MS, type Random } from "@steppe/shared";
 import {
@@ -27,6 +27,15 @@ import { taskDns, taskLimits, taskPorts } from "../tasks/task-resources.js";
 import { HookSequence } from "./hook-sequence.js";
 import { type ChangeTarget, PendingChanges } from "./pending-changes.js";
 
+/** A task that its driver is about to make run. */
+export interface TaskLaunch {
+  readonly allocationId: string;
+  readonly taskName: string;
+  readonly location: TaskLocation;
+  /** Aborted if the start is cancelled. */
+  readonly signal: AbortSignal;
+}
+
 export interface TaskSetupOptions {
   allocation: Allocation;
   group: TaskGroup;
@@ -42,6 +51,8 @@ export interface TaskSetupOptions {
   createHooks: (context: TaskContext) => TaskHook[];
   /** Whether the allocation has been told to stop. */
   isStopped: () => boolean;
+  /** See `TaskConfig.beforeLaunch`. */
+  beforeLaunch?: (launch: TaskLaunch) => Promise<void> | undefined;
   /** `Registration.outageMs` */
   outageMs: () => number;
   clock: Clock;
@@ -343,6 +354,13 @@ export class TaskSetup implements TaskContext {
       killSignal: task.KillSignal,
       killTimeoutMs: Math.min(task.KillTimeout / NS_PER_MS, ENGINE_WAIT_MAX_MS),
       notify: (message) => this.emit(events.driverMessage(message)),
+      beforeLaunch: async (location) =>
+        await this.#options.beforeLaunch?.({
+          allocationId: allocation.ID,
+          taskName: task.Name,
+          location,
+          signal: this.signal,
+        }),
       abort: this.signal,
     };
   }

@@ -125,6 +125,11 @@ export const waitingForEngine = (): EventDraft => ({
   DisplayMessage: "The node's container engine does not respond",
 });
 
+export const waitingForWatchdog = (): EventDraft => ({
+  Type: "Waiting for Watchdog",
+  DisplayMessage: "Waiting for the node's watchdog, which stop_on_client_after needs. The node's disk may be full",
+});
+
 export const lost = (): EventDraft => ({
   Type: "Failed Restoring Task",
   DisplayMessage: "The task ended without an exit code while its node agent was down, which uses no restart attempt",

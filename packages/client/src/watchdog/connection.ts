@@ -23,11 +23,15 @@ export class WatchdogConnection {
   readonly #output: Writable;
   #sentDueMs: number | undefined;
   #sentTasks = "";
+  #hasReported = false;
 
   private constructor(input: Readable, output: Writable, onReport: (report: Report) => void) {
     this.#input = input.on("error", () => undefined).on("close", () => this.close());
     this.#output = output.on("error", () => undefined);
-    readMessages(input, MESSAGE_CHARACTERS_MAX, (message) => onReport(message as Report));
+    readMessages(input, MESSAGE_CHARACTERS_MAX, (message) => {
+      this.#hasReported = true;
+      onReport(message as Report);
+    });
     this.greeted = new Promise((resolve) => input.once("data", () => resolve()).once("close", resolve));
     watchHeartbeats(input, systemClock, MISSED_HEARTBEATS_MAX, () => {
       this.state = "stalled";
@@ -56,6 +60,11 @@ export class WatchdogConnection {
     await once(child, "spawn");
     child.unref();
     return new WatchdogConnection(child.stdout, child.stdin, onReport);
+  }
+
+  /** The process reports only once it has its socket. What the kernel has taken reaches it even if the agent dies. */
+  get hasOrders(): boolean {
+    return this.state === "open" && this.#hasReported && this.#sentTasks !== "" && this.#output.writableLength === 0;
   }
 
   /** Sends what has changed. */

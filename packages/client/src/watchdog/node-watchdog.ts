@@ -56,6 +56,10 @@ export class NodeWatchdog implements Watchdog {
     return watchdog;
   }
 
+  get hasOrders(): boolean {
+    return this.#connection?.hasOrders ?? false;
+  }
+
   onStops(listener: (stops: readonly TaskStop[]) => void): void {
     this.#listener = listener;
     listener(this.#stops);

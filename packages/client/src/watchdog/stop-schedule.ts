@@ -18,8 +18,10 @@ export interface StopScheduleOptions {
 
 const keyOf = ({ allocationId, task }: WatchedTask | TaskStop): string => `${allocationId}/${task}`;
 /** Identifies one start of a task. */
-const runOf = (location: TaskLocation): string =>
-  "process" in location ? `${location.process.pid}/${location.process.startTicks}` : location.container.id;
+function runOf(location: TaskLocation): string {
+  if ("process" in location) return `${location.process.pid}/${location.process.startTicks}`;
+  return "container" in location ? location.container.id : location.supervisorDirectory;
+}
 
 /**
  * The decisions of the watchdog. It signals each task as late as its `kill_timeout` allows, so that an agent which is
@@ -49,6 +51,8 @@ export class StopSchedule {
 
   follow({ dueMs, tasks }: Orders): void {
     this.#dueMs = Math.max(dueMs, this.#dueMs ?? dueMs);
+    // A supervisor's directory is the same for the next start.
+    for (const [run, state] of this.#runs) if (state === "exited") this.#runs.delete(run);
     if (!tasks) return;
     const located = tasks.map((task) => ({
       ...task,

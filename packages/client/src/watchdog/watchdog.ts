@@ -7,6 +7,8 @@ import type { TaskStop, WatchedTask } from "./messages.js";
 export interface Watchdog {
   /** When the heartbeat after the last one of an earlier agent was due. Undefined if that is unknown. */
   readonly earlierDueMs: number | undefined;
+  /** A process has the last orders, and the next agent can find it. */
+  readonly hasOrders: boolean;
   /** Calls the listener at once with the stops so far. It learns of each further one before the task exits. */
   onStops(listener: (stops: readonly TaskStop[]) => void): void;
   /** Replaces the orders, and repairs what is missing. Without tasks, nothing runs and nothing is written. */

@@ -1,5 +1,3 @@
-import { resolve as resolvePath } from "node:path";
-
 import { readProcessStat } from "@steppe/linux";
 import { type Clock, errorMessage, type Logger, NS_PER_SECOND, sleep, type Timer } from "@steppe/shared";
 
@@ -17,7 +15,7 @@ import { errors } from "../contract/errors.js";
 import { type Engine, engineStatus } from "../engine/engine.js";
 import { startContainerExec } from "./container-exec.js";
 import { type ContainerRecord, hasProcessEnded, wasStoppedByEngine } from "./container-record.js";
-import { type ContainerState, inspectContainer } from "./containers.js";
+import { containerLocation, type ContainerState, inspectContainer } from "./containers.js";
 import { healthcheckCommand, type ImageDetails, inspectImage } from "./image-details.js";
 import type { LogCopy } from "./log-copy.js";
 
@@ -69,13 +67,7 @@ export class ContainerHandle implements TaskHandle {
 
   get location(): TaskLocation {
     const { engine, id, pid } = this.#options;
-    // The other process has another working directory.
-    const files = (["ca", "cert", "key"] as const).flatMap((name) => {
-      const file = engine.tls?.[name];
-      return file ? [[name, resolvePath(file)] as const] : [];
-    });
-    const tls = engine.tls && { ...Object.fromEntries(files), verify: engine.tls.verify };
-    return { container: { id, pid, isLocal: this.#isLocal, endpoint: engine.endpoint, tls } };
+    return containerLocation(engine, { id, pid, isLocal: this.#isLocal });
   }
 
   wait(): Promise<ExitResult> {

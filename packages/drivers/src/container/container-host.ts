@@ -21,9 +21,11 @@ import { containerUser } from "./container-user.js";
 import {
   addressOf,
   ALLOCATION_LABEL,
+  containerLocation,
   containerName,
   type ContainerState,
   inspectContainer,
+  isUnstarted,
   OWNER_LABEL,
   removeContainer,
 } from "./containers.js";
@@ -192,6 +194,7 @@ export class ContainerHost {
         throw new Error("a pull has just given the image's name to another image");
       await handOverNewVolumes(task.mounts, () => containerUser(engine, id));
       await options.beforeStart?.(id);
+      await task.beforeLaunch?.(containerLocation(engine, { id, pid: 0, isLocal: false }));
       await engine.json({ method: "POST", path: `/containers/${id}/start` });
     } catch (error) {
       await this.#remove(engine, id);
@@ -220,7 +223,7 @@ export class ContainerHost {
       (await inspectContainer(engine, containerName(task))) ??
       (typeof known === "string" ? await inspectContainer(engine, known) : undefined);
     if (found?.Config.Labels?.[ALLOCATION_LABEL] !== task.allocationId) return undefined;
-    if (found.State.Status === "created" || found.State.Status === "configured") {
+    if (isUnstarted(found)) {
       // The earlier agent died between creating and starting the container.
       await this.#remove(engine, found.Id);
       return undefined;

@@ -1,4 +1,6 @@
-import type { TaskConfig } from "../contract/driver.js";
+import { resolve as resolvePath } from "node:path";
+
+import type { ContainerLocation, TaskConfig, TaskLocation } from "../contract/driver.js";
 import { type Engine, engineStatus } from "../engine/engine.js";
 
 /** The same label as in Nomad, because log shippers and operators select containers by it. */
@@ -40,6 +42,23 @@ export interface ContainerState {
 export function addressOf({ NetworkSettings: settings = {} }: ContainerState, field: keyof Addresses): string {
   const networks = Object.values(settings.Networks ?? {});
   return [settings, ...networks].map((addresses) => addresses[field]).find(Boolean) ?? "";
+}
+
+/** The container was created, and has never run. Podman has a second word for that. */
+export const isUnstarted = ({ State: { Status } }: ContainerState): boolean =>
+  Status === "created" || Status === "configured";
+
+export function containerLocation(
+  engine: Engine,
+  container: Pick<ContainerLocation, "id" | "pid" | "isLocal">,
+): TaskLocation {
+  // The other process has another working directory.
+  const files = (["ca", "cert", "key"] as const).flatMap((name) => {
+    const file = engine.tls?.[name];
+    return file ? [[name, resolvePath(file)] as const] : [];
+  });
+  const tls = engine.tls && { ...Object.fromEntries(files), verify: engine.tls.verify };
+  return { container: { ...container, endpoint: engine.endpoint, tls } };
 }
 
 /** Looks a container up by ID or name. Returns undefined if it does not exist. */

@@ -75,6 +75,11 @@ export interface TaskConfig extends TaskNamespace {
   killTimeoutMs?: number;
   /** Reports the progress of a slow start as a task event. */
   notify: (message: string) => void;
+  /**
+   * A driver whose tasks outlive the agent awaits this just before the step that makes the task run, because the agent
+   * can die before it has the handle. It rejects if the start is cancelled.
+   */
+  beforeLaunch?: ((location: TaskLocation) => Promise<void>) | undefined;
   /** Aborted if the task is killed, or the agent exits, during the start. */
   abort: AbortSignal;
 }
@@ -190,7 +195,11 @@ export interface ExecProcess {
 export type Attach = (client: { readonly detaches: boolean }) => Promise<ExecProcess>;
 
 /** Plain JSON with which another process can signal a task. That process can be of an earlier release. */
-export type TaskLocation = { readonly process: ProcessIdentity } | { readonly container: ContainerLocation };
+export type TaskLocation =
+  | { readonly process: ProcessIdentity }
+  /** Of a process that is about to be started. */
+  | { readonly supervisorDirectory: string }
+  | { readonly container: ContainerLocation };
 
 export interface ContainerLocation {
   readonly id: string;

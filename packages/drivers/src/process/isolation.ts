@@ -119,6 +119,7 @@ export class Isolation {
     return await startSupervised(
       {
         directory: task.stateDirectory,
+        beforeLaunch: task.beforeLaunch,
         prefix: [...(task.network?.enter ?? []), ...namespaces, "/bin/sh", "-c", scriptFor(group), "steppe-isolation"],
         // The cgroup namespace makes the task's own cgroup appear as the root.
         command: [setsid, unshare, "--cgroup", "--", ...entry, program, ...command.slice(1)],

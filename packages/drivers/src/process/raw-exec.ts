@@ -170,6 +170,7 @@ export async function startUnisolated(
   const command = {
     ...settings,
     directory: task.stateDirectory,
+    beforeLaunch: task.beforeLaunch,
     prefix: [],
     command: [...enter, setsidPath, ...setLoader, found, ...args],
     workingDirectory: workDirectoryOf(task),

@@ -20,6 +20,7 @@ import {
 import { Backoff, type Clock, errorMessage, sleep, systemRandom } from "@steppe/shared";
 import { readIfExists } from "@steppe/shared/small-file";
 
+import type { TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import type { TaskLogs } from "../contract/task-logs.js";
 import { closeDescriptors, joinLines, type LaunchSettings, prepareLaunch } from "./launch.js";
@@ -71,7 +72,7 @@ printf '%3s\\n' "$code" 1<>"$0/exit"
 [ -z "$busy" ] || kill -s KILL 0
 exit "$code"`;
 
-export interface SupervisedCommand extends LaunchSettings {
+export interface SupervisedCommand extends LaunchSettings, Pick<TaskConfig, "beforeLaunch"> {
   /** Private directory of this task: holds `boot`, `supervisor`, `task`, `exit`, and the pipes. */
   directory: string;
   /** A command prefix that enters the task's isolation. It may fork. May be empty. */
@@ -107,6 +108,7 @@ export async function startSupervisor(
   await mkdir(path.dirname(directory), { recursive: true, mode: 0o711 });
   await mkdir(directory, { mode: 0o700 });
   if (ids) await chown(directory, ids.uid, ids.gid);
+  await command.beforeLaunch?.({ supervisorDirectory: directory });
   // Record the attempt first, so that the next agent looks for the task if this one dies right after the spawn.
   await writeFile(path.join(directory, "boot"), await bootId());
   const launch = prepareLaunch(command);

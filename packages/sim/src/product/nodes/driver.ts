@@ -43,6 +43,7 @@ export class SimulatedDriver implements Driver {
 
   async start(task: TaskConfig): Promise<TaskHandle> {
     await this.#agent.sleep(START_MS);
+    await task.beforeLaunch?.({ supervisorDirectory: `${task.allocationId}/${task.taskName}` });
     const application = this.#kernel.launch(task);
     // The agent can die before it has recorded the start.
     await this.#agent.sleep(START_MS);

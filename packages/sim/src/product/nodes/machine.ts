@@ -59,8 +59,6 @@ export class Machine implements Kernel {
   /** When its agents have got a response to a heartbeat or a registration, and when the last of them started. */
   readonly contactsMs: number[] = [];
   agentStartedMs = 0;
-  /** When its agents have ended. */
-  readonly agentEndsMs: number[] = [];
   /** The timers of the applications; undefined while the machine is off. */
   #boot: SimulatedProcess | undefined;
   /** How many of the applications are of earlier boots. */

@@ -87,7 +87,6 @@ export class Nodes implements NodeAgents {
   }
 
   killAgent(machine: Machine): void {
-    if (this.#agents.has(machine)) machine.agentEndsMs.push(this.#options.world.nowMs);
     this.#agents.get(machine)?.process.kill();
     this.#agents.delete(machine);
     // During a shutdown systemd starts no further agent.

@@ -31,6 +31,7 @@ export class SimulatedWatchdog {
       (this.#running?.schedule.report.stops ?? []).map((stop) => ({ ...stop, killAtMs: stop.killAtMs - offsetMs }));
     return {
       earlierDueMs: this.#dueMs === undefined ? undefined : this.#dueMs - offsetMs,
+      hasOrders: true,
       onStops: (listener) => {
         this.#notifyAgent = () => void (agent.alive && listener(stops()));
         this.#notifyAgent();
@@ -59,11 +60,15 @@ export class SimulatedWatchdog {
 
   #locate(location: TaskLocation): LocatedTask {
     const kernel = this.#kernel;
-    const application = must(kernel.applications["process" in location ? location.process.pid : -1], "it was started");
+    const directory = "supervisorDirectory" in location ? location.supervisorDirectory : undefined;
+    const application =
+      "process" in location
+        ? must(kernel.applications[location.process.pid], "it was started")
+        : kernel.applications.findLast(({ allocationId, task }) => `${allocationId}/${task}` === directory);
     return {
-      mayRun: () => Promise.resolve(application.isRunning),
-      signal: () => Promise.resolve(kernel.terminate(application, Infinity)),
-      kill: () => Promise.resolve(kernel.terminate(application, 0)),
+      mayRun: () => Promise.resolve(application?.isRunning === true),
+      signal: () => Promise.resolve(application && kernel.terminate(application, Infinity)),
+      kill: () => Promise.resolve(application && kernel.terminate(application, 0)),
     };
   }
 }

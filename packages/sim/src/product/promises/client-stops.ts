@@ -14,8 +14,6 @@ const ALONE = "a copy with stop_on_client_after runs alone";
 const NOTICE_MS = 1100;
 /** The `heartbeat_grace` of the simulated servers. */
 const GRACE_MS = 2000;
-/** An agent that ends so soon after a start may not have told its watchdog about the task. */
-const HANDOVER_MS = 50;
 
 export class ClientStopPromises {
   readonly #model: Model;
@@ -68,9 +66,7 @@ export class ClientStopPromises {
   }
 
   #mustHaveEnded(old: Application, machine: Machine): boolean {
-    const { agentEndsMs, contactsMs, settings } = machine;
-    const lastEndMs = this.#nodes.agentOn(machine) ? Infinity : (agentEndsMs.at(-1) ?? Infinity);
-    if (lastEndMs - old.startedMs < HANDOVER_MS) return false;
+    const { contactsMs, settings } = machine;
     if (this.#model.hasHappened("purgeNode", settings.id, 0)) return false;
     const row = this.#state.view.get("allocations", old.allocationId);
     if (!row || isLive(row) || row.DesiredTransition?.StartFirst || row.DeploymentStatus?.Canary) return false;
