@@ -330,7 +330,7 @@ class NodeAgent implements Client {
     const watch = followServers({ ...this.#options, ...contact, nodeId: identity.nodeId, allocations });
     const shared = { backups, config, allocations, hooks, node };
     const http = makeNodeApi({ ...nodeContext, ...shared, ...contact, ...state, metadata, proof, volumes });
-    const monitors = createMonitors({ ...nodeContext, ...shared, ...state, registration, dataDir });
+    const monitors = createMonitors({ ...nodeContext, ...shared, ...state, registration, watch, dataDir });
     return { ...contact, ...state, ...logs, identity, node, consul, hooks, watch, allocations, ...http, ...monitors };
   }
 

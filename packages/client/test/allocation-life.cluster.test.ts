@@ -137,3 +137,22 @@ test.each([
   const { task } = client.allocation(row.ID)!.directory.task("t");
   expect(await readFile(path.join(task, "seen"), "utf8")).toBe(`rendered${found}`);
 });
+
+test("a node that was given up keeps a copy with stop_on_client_after only if it can read its assignments", async () => {
+  const server = await startServer();
+  server.ttlMs = 500;
+  const client = await startClient(() => [server.address], await temporaryDirectory());
+  const row = allocation([forever("t")], { group: { Disconnect: { StopOnClientAfter: 3e9 } as never } });
+  server.assign(row);
+  await server.status(row.ID, "running");
+
+  // Nothing wakes the query that is waiting, as if its connection had died in the outage.
+  server.missedIndex = 1;
+  const beyondLimit = server.heartbeats.length + 25;
+  await until(() => server.heartbeats.length > beyondLimit, "heartbeats for longer than the limit");
+  expect(client.allocation(row.ID)?.status.status).toBe("running");
+
+  server.failures.set("GET assignments", { status: 400, times: Infinity });
+  server.missedIndex = 2;
+  await server.status(row.ID, "complete");
+});

@@ -12,6 +12,8 @@ export class FakeServer {
   servers: string[] = [];
   /** Answered as `SchedulingEligibility`. */
   eligibility: string | undefined;
+  /** Answered as `LastMissedHeartbeatIndex`. */
+  missedIndex: number | undefined;
   node: Node | undefined;
   readonly requests: string[] = [];
   readonly heartbeats: { status: string; secret: string | undefined }[] = [];
@@ -121,7 +123,13 @@ export class FakeServer {
       response.writeHead(404).end("node not found");
     } else if (route === "PUT heartbeat") {
       this.heartbeats.push({ status: String(body["Status"]), secret });
-      response.end(JSON.stringify({ ...contact, SchedulingEligibility: this.eligibility }));
+      response.end(
+        JSON.stringify({
+          ...contact,
+          SchedulingEligibility: this.eligibility,
+          LastMissedHeartbeatIndex: this.missedIndex,
+        }),
+      );
     } else if (route === "PUT allocations") {
       const updates = body["Allocs"] as AllocClientUpdate[];
       this.batches.push(updates.length);

@@ -174,6 +174,23 @@ test("a task is stopped whose agent has died while it started it", async () => {
   await machine.awaitStarts("work", 2);
 });
 
+test("a node that returns, and does not learn that its copy is replaced, stops it in time", async () => {
+  machine = await Machine.start({}, undefined, {}, { min_heartbeat_ttl: "1s", heartbeat_grace: "1s" });
+  const [lock, found] = [machine.path("lock"), machine.path("found")];
+  const script = `exec 9>${lock}; flock -n 9 && echo alone >>${found} || echo overlap >>${found}; ${IDLE}`;
+  await machine.run("web", stopAfter("15s") + machine.task("web", "", script));
+  const { NodeID } = await machine.allocation("web");
+  machine.cluster.start("spare");
+  await machine.cluster.waitForNodes("server", 2);
+  await machine.cluster.kill("node", "SIGKILL");
+  await machine.awaitStatus("web", "lost");
+  await machine.send("PUT", `/v1/node/${NodeID}/drain`, { DrainSpec: { Deadline: -1 } });
+  machine.startAgent(undefined, { fault: "onlyHeartbeats" });
+  await until(() => machine.lines("found").length === 2, "the replacement", DEADLINE_PATIENCE_MS);
+  expect(machine.lines("found")).toEqual(["alone", "alone"]);
+  expect(await machine.send("GET", `/v1/node/${NodeID}`)).toMatchObject({ Status: "ready" });
+});
+
 test("with the servers in reach, a restart or a pause stops nothing, also if it is a little over the limit", async () => {
   machine = await Machine.start();
   await run("plain", notingTask(machine, "plain"));

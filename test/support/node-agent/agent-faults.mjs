@@ -31,6 +31,14 @@ const FAULTS = {
       return true;
     });
   },
+  /** It registers and sends heartbeats, but neither reads its assignments nor reports its allocations. */
+  onlyHeartbeats() {
+    const muted = new WeakSet();
+    filterWrites((text, socket) => {
+      if (/^\w+ \/v1\/node\/[^/]+\/(assignments|allocations)/.test(text)) muted.add(socket);
+      return !muted.has(socket);
+    });
+  },
 };
 
 FAULTS[String(process.env["TEST_FAULT"])]();

@@ -57,6 +57,8 @@ export class AllocationSet {
   #closed = false;
   /** Called after each change of an allocation's state. */
   onChange: ((runner: AllocationRunner) => void) | undefined;
+  /** Called when a list of assignments has been applied, before its new allocations start. */
+  onReconciled: (() => void) | undefined;
   /** A task runs only when this has resolved. */
   beforeLaunch: RunnerContext["beforeLaunch"];
 
@@ -145,6 +147,7 @@ export class AllocationSet {
     for (const id of this.#ignored.keys()) if (!assigned.has(id)) this.#ignored.delete(id);
     for (const runner of this.#runners.values()) if (!assigned.has(runner.id)) this.#withdraw(runner);
     if (anyChanged) this.#saveSoon();
+    this.onReconciled?.();
     await this.#startAll(created);
     if (incomplete) return "incomplete";
     return anyChanged ? "changed" : "unchanged";

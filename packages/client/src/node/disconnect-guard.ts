@@ -1,10 +1,11 @@
 import type { TaskLocation } from "@steppe/drivers";
 import { BACKGROUND, type Clock, inBackground, type Logger, NS_PER_MS, pause, type Timer } from "@steppe/shared";
-import type { ClientStopTimes } from "@steppe/structs";
+import { type ClientStopTimes, GIVE_UP_MIN_MS } from "@steppe/structs";
 
 import type { AllocationRunner } from "../runners/allocation-runner.js";
 import type { TaskRunner } from "../runners/task-runner.js";
 import type { TaskLaunch } from "../runners/task-setup.js";
+import type { AssignmentWatch } from "../servers/assignment-watch.js";
 import type { Registration } from "../servers/registration.js";
 import { deadlineIn } from "../tasks/deadline.js";
 import * as events from "../tasks/task-events.js";
@@ -28,8 +29,9 @@ const UNREACHABLE = "the servers have been unreachable for too long: stopping an
 const BY_WATCHDOG = "this node has sent no heartbeat for too long: its watchdog has stopped an allocation";
 
 export interface DisconnectGuardOptions extends KillRules {
-  readonly allocations: Pick<AllocationSet, "get" | "values" | "onChange" | "beforeLaunch">;
+  readonly allocations: Pick<AllocationSet, "get" | "values" | "onChange" | "onReconciled" | "beforeLaunch">;
   readonly registration: Pick<Registration, "lastContactMs" | "heartbeatDueMs" | "listen">;
+  readonly watch: Pick<AssignmentWatch, "readAgain">;
   readonly watchdog: Watchdog;
   /** The node's `start_without_servers_after`. */
   readonly startAfterMs?: number | undefined;
@@ -50,6 +52,10 @@ export class DisconnectGuard {
   #checkedMs = 0;
   /** When the agent started, or continued after a pause. Undefined once a server has responded since. */
   #resumedMs: number | undefined;
+  /** The last response that counts for `stop_on_client_after`, and when the heartbeat after it was due. */
+  #contact: { readonly atMs: number; readonly dueMs: number | undefined } | undefined;
+  /** The servers have given the node up, and it has not read since which allocations they replace. */
+  #isInDoubt = false;
   #timer: Timer | undefined;
   #isRenewalQueued = false;
   #hasExplained = false;
@@ -65,12 +71,8 @@ export class DisconnectGuard {
     watchdog.onStops((stops) => this.#recordStops(stops));
     allocations.onChange = (runner) => runner.stopTimes && this.#renewSoon();
     allocations.beforeLaunch = (launch) => this.#coverLaunch(launch);
-    registration.listen({
-      onContact: () => {
-        this.#resumedMs = undefined;
-        this.#renew();
-      },
-    });
+    allocations.onReconciled = () => this.#isInDoubt && this.#countContact();
+    registration.listen({ onContact: (wasGivenUp) => this.#onContact(wasGivenUp) });
     this.#timer = clock.every(INTERVAL_MS, () => this.#check(), BACKGROUND);
     this.#check();
   }
@@ -82,8 +84,30 @@ export class DisconnectGuard {
 
   /** An agent of 0.3.0 has left no time. */
   get #dueMs(): number {
-    const { registration, watchdog } = this.#options;
-    return registration.heartbeatDueMs ?? watchdog.earlierDueMs ?? this.#startedMs;
+    return this.#contact?.dueMs ?? this.#options.watchdog.earlierDueMs ?? this.#startedMs;
+  }
+
+  /** A heartbeat does not keep the servers from replacing a copy that is lost. Only the assignments say which are. */
+  #onContact(wasGivenUp: boolean): void {
+    const { allocations, watch, clock } = this.#options;
+    // A new agent also hears of outages that are long past.
+    const isRecent = this.#contact !== undefined || clock.monotonicMs() - this.#dueMs >= GIVE_UP_MIN_MS;
+    if (wasGivenUp && isRecent && [...allocations.values()].some((runner) => runner.stopTimes && !runner.terminal)) {
+      this.#isInDoubt = true;
+      watch.readAgain();
+    }
+    if (!this.#isInDoubt) this.#countContact();
+  }
+
+  #countContact(): void {
+    const { registration, clock } = this.#options;
+    this.#contact = {
+      atMs: clock.monotonicMs() - (registration.lastContactMs ?? 0),
+      dueMs: registration.heartbeatDueMs,
+    };
+    this.#isInDoubt = false;
+    this.#resumedMs = undefined;
+    this.#renew();
   }
 
   #check(): void {
@@ -94,7 +118,7 @@ export class DisconnectGuard {
     const silentMs = registration.lastContactMs ?? nowMs - this.#startedMs;
     for (const runner of allocations.values()) {
       const times = runner.stopTimes;
-      if (times && !runner.terminal && this.#isOverdue(runner, times, silentMs)) this.#stop(runner, UNREACHABLE);
+      if (times && !runner.terminal && this.#isOverdue(runner, times)) this.#stop(runner, UNREACHABLE);
       if (silentMs < INTERVAL_MS) continue;
       if (!times && silentMs >= startAfterMs && runner.awaitsServers) {
         runner.emit(events.startingWithoutServers());
@@ -111,9 +135,10 @@ export class DisconnectGuard {
   }
 
   /** The time in which no agent has tried does not show that the servers are unreachable, so the stop is then late. */
-  #isOverdue(runner: AllocationRunner, times: ClientStopTimes, silentMs: number): boolean {
-    if (this.#resumedMs === undefined) return silentMs >= Math.max(times.limitMs, INTERVAL_MS);
+  #isOverdue(runner: AllocationRunner, times: ClientStopTimes): boolean {
     const nowMs = this.#options.clock.monotonicMs();
+    const silentMs = nowMs - (this.#contact?.atMs ?? this.#startedMs);
+    if (this.#resumedMs === undefined) return silentMs >= Math.max(times.limitMs, INTERVAL_MS);
     const [lateMs, triedMs] = [nowMs - this.#dueMs, nowMs - this.#resumedMs];
     if (lateMs < times.lastStartMs) return false;
     const mayRun = [...runner.tasks.values()].some((task) => task.running || (task.recovering && !task.stored.lost));

@@ -9,6 +9,7 @@ import type { HookProvider } from "../hooks/hook.js";
 import { FirewallWatch } from "../network/firewall-watch.js";
 import type { NodeNetworks } from "../network/node-networks.js";
 import type { RunnerContext } from "../runners/allocation-runner.js";
+import type { AssignmentWatch } from "../servers/assignment-watch.js";
 import type { Registration } from "../servers/registration.js";
 import { readState, writeState } from "../state/state-file.js";
 import type { StateStore } from "../state/state-store.js";
@@ -25,6 +26,7 @@ export function createMonitors(options: {
   config: ClientConfig;
   allocations: AllocationSet;
   registration: Registration;
+  watch: AssignmentWatch;
   watchdog: Watchdog;
   dataDir: string;
   clientDirectory: string;

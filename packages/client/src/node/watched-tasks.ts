@@ -1,5 +1,6 @@
 import type { TaskLocation } from "@steppe/drivers";
 import { NS_PER_MS } from "@steppe/shared";
+import { AllocClientStatus, serverTerminal } from "@steppe/structs";
 
 import type { AllocationRunner, RunnerContext } from "../runners/allocation-runner.js";
 import type { TaskRunner } from "../runners/task-runner.js";
@@ -33,6 +34,7 @@ export function watchedTasksOf(
       killAfterMs: times.killAfterMs,
       // The event comes just before the signal, and `killAt` a second after it.
       isSignalled: killAt !== undefined || (stopping === "kill" && state.Events?.at(-1)?.Type === "Killing"),
+      isLost: serverTerminal(runner.allocation) && runner.allocation.ClientStatus === AllocClientStatus.lost,
     };
   });
 }

@@ -57,7 +57,7 @@ export class AssignmentWatch {
     await this.#loop;
   }
 
-  /** The servers have another history, in which the query's index may not be reached for a long time. */
+  /** Reads all assignments at once. The running query may wait for an index of another history, or on a dead link. */
   readAgain(): void {
     this.#query.abort();
   }
@@ -66,7 +66,7 @@ export class AssignmentWatch {
     const { clock } = this.#options;
     while (!this.#stop.signal.aborted) {
       const pauseMs = await this.#poll();
-      if (pauseMs > 0) await pause(clock, pauseMs, this.#stop.signal);
+      if (pauseMs > 0) await pause(clock, pauseMs, this.#query.signal);
     }
   }
 

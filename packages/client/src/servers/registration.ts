@@ -57,8 +57,8 @@ export interface RegistrationListeners {
   readonly onRestore: () => void;
   /** Another agent holds the node's ID. */
   readonly onRefused: () => void;
-  /** The servers have accepted a heartbeat or a registration. */
-  readonly onContact: () => void;
+  /** The servers have accepted a heartbeat or a registration. `wasGivenUp`: since this agent's last one, or ever. */
+  readonly onContact: (wasGivenUp: boolean) => void;
   /** Some job uses the cluster network. Called for every response. */
   readonly onClusterNetwork: () => void;
 }
@@ -330,11 +330,12 @@ export class Registration {
     if (response.HeartbeatTTL > 0) this.#ttlMs = response.HeartbeatTTL / NS_PER_MS;
     this.#intervalMs = response.HeartbeatInterval ? response.HeartbeatInterval / NS_PER_MS : undefined;
     this.#heartbeatDueMs = this.#sentMs + (this.#intervalMs ?? this.#ttlMs / 2);
-    this.#listeners.onContact?.();
+    const missedIndex = response.LastMissedHeartbeatIndex ?? this.#missedIndex;
+    this.#listeners.onContact?.(missedIndex !== this.#missedIndex);
     this.#ordersRestarts = response.OrdersRestarts === true;
     this.#onlyNamespace = response.OnlyNamespace ?? undefined;
     this.#eligibility = response.SchedulingEligibility;
-    this.#missedIndex = response.LastMissedHeartbeatIndex ?? this.#missedIndex;
+    this.#missedIndex = missedIndex;
     this.#pool.announce(response.Servers);
     this.#awaitsClusterId = response.ClusterID === "";
     this.#noteRestore(response.RestoredAt ?? undefined);

@@ -23,6 +23,8 @@ export interface WatchedTask {
   readonly killAfterMs: number;
   /** The agent has sent the kill signal. Many programs take a second one as the order to exit at once. */
   readonly isSignalled: boolean;
+  /** The servers replace the copy when its time has passed, so neither these nor later orders extend its deadline. */
+  readonly isLost?: boolean;
 }
 
 /** From the agent. */

@@ -16,6 +16,11 @@ export interface StopScheduleOptions {
   readonly publish: () => Promise<void>;
 }
 
+interface FollowedTask extends WatchedTask {
+  /** Of a lost task: when the heartbeat was due at the time of the last orders without `isLost`. */
+  readonly lastDueMs: number | undefined;
+}
+
 const keyOf = ({ allocationId, task }: WatchedTask | TaskStop): string => `${allocationId}/${task}`;
 /** Identifies one start of a task. */
 function runOf(location: TaskLocation): string {
@@ -32,7 +37,7 @@ export class StopSchedule {
   readonly #stops = new Map<string, TaskStop>();
   /** By `runOf`. */
   readonly #runs = new Map<string, "stopping" | "exited">();
-  #tasks = new Map<string, WatchedTask>();
+  #tasks = new Map<string, FollowedTask>();
   #dueMs: number | undefined;
 
   constructor(options: StopScheduleOptions) {
@@ -50,13 +55,15 @@ export class StopSchedule {
   }
 
   follow({ dueMs, tasks }: Orders): void {
-    this.#dueMs = Math.max(dueMs, this.#dueMs ?? dueMs);
+    const earlierDueMs = this.#dueMs ?? dueMs;
+    this.#dueMs = Math.max(dueMs, earlierDueMs);
     // A supervisor's directory is the same for the next start.
     for (const [run, state] of this.#runs) if (state === "exited") this.#runs.delete(run);
     if (!tasks) return;
     const located = tasks.map((task) => ({
       ...task,
       location: task.location ?? this.#tasks.get(keyOf(task))?.location,
+      lastDueMs: this.#tasks.get(keyOf(task))?.lastDueMs ?? (task.isLost ? earlierDueMs : undefined),
     }));
     this.#tasks = new Map(located.map((task) => [keyOf(task), task]));
     const runs = new Set(located.map(({ location }) => location && runOf(location)));
@@ -64,11 +71,11 @@ export class StopSchedule {
     for (const run of this.#runs.keys()) if (!runs.has(run)) this.#runs.delete(run);
   }
 
-  #killAtMs({ killAfterMs }: WatchedTask): number {
-    return (this.#dueMs ?? Infinity) + killAfterMs;
+  #killAtMs({ killAfterMs, lastDueMs }: FollowedTask): number {
+    return (lastDueMs ?? this.#dueMs ?? Infinity) + killAfterMs;
   }
 
-  #isDue(task: WatchedTask): boolean {
+  #isDue(task: FollowedTask): boolean {
     return this.#options.nowMs() >= this.#killAtMs(task) - (task.isSignalled ? 0 : task.killTimeoutMs);
   }
 

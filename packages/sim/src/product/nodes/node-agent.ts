@@ -126,7 +126,7 @@ export class SimulatedNodeAgent {
     registration.start();
     this.#clusterNetwork.start();
     const watchdog = this.#machine.watchdog.connect(this.process);
-    new DisconnectGuard({ ...sources, ...this.#killRules, allocations, registration, watchdog }).start();
+    new DisconnectGuard({ ...sources, ...this.#killRules, allocations, registration, watch, watchdog }).start();
     inBackground(registration.ready.then(() => watch.start()));
   }
 
