@@ -28,6 +28,8 @@ export interface LimitedRequest {
   readonly tls?: Pick<https.RequestOptions, "ca" | "cert" | "key" | "servername" | "rejectUnauthorized">;
   /** Ignores HTTP_PROXY and HTTPS_PROXY. */
   readonly direct?: boolean;
+  /** In place of the HTTP_PROXY, HTTPS_PROXY and NO_PROXY of this process. */
+  readonly proxyVariables?: Readonly<Record<string, string | undefined>> | undefined;
   /** Also applies to redirects, and behind a proxy on this machine. */
   readonly destinationRule?: DestinationRule | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -73,13 +75,14 @@ export function limitBytes(bytesMax: number): Transform {
 }
 
 /** The options that lead a request to its server, through the proxy and within the destination rule. */
-async function routeTo(url: URL, { direct, destinationRule: rule }: LimitedRequest): Promise<http.RequestOptions> {
+async function routeTo(url: URL, request: LimitedRequest): Promise<http.RequestOptions> {
+  const { direct, proxyVariables, destinationRule: rule } = request;
   const checked = connectOptions(destinationOf(url), rule);
-  const proxy = direct === true ? undefined : proxyOf(url);
+  const proxy = direct === true ? undefined : proxyOf(url, proxyVariables);
   // An idle connection of the shared agent may lead to an address that the rule refuses.
   if (proxy === undefined) return { agent: rule && false, ...checked };
   const address = rule && (await addressForProxy(url, proxy, rule));
-  if (address === undefined) return { agent: proxyAgent(url) };
+  if (address === undefined) return { agent: proxyAgent(url, proxyVariables) };
   // Plain HTTP needs a tunnel too, because a proxy would replace the Host header with the address.
   return { agent: new TunnelAgent(proxy, address) };
 }

@@ -4,7 +4,7 @@ import { type Clock, errorMessage, inBackground, pause } from "@steppe/shared";
 
 import { errors } from "../contract/errors.js";
 import type { DiskThresholds } from "../contract/image-source.js";
-import { EXPANSION_BYTES_MAX } from "./zstd-expansion.js";
+import { EXPANSION_BYTES_MAX } from "./buffer-expansion.js";
 
 const MIB = 1024 * 1024;
 const CHECK_INTERVAL_MS = 10;
@@ -15,12 +15,14 @@ const WAIT_INTERVAL_MS = 250;
  * compressed sizes nor the rate of the writes predict this amount.
  */
 const OVERRUN_BYTES_MAX = 256 * MIB;
-/** The part of the overrun that is for the buffers. A zstd layer can need more, which is a pull's `extraBytes`. */
+/** The part of the overrun that is for the buffers. What a layer needs beyond it is a pull's `extraBytes`. */
 const BUFFERED_BYTES = 160 * MIB;
-/** A pull's layers are examined once the disk is this close to the limit that the worst layer would need. */
+/** A pull's layers are examined once the disk is this close to the limit that the worst zstd layer would need. */
 const EXAMINE_WITHIN_BYTES = 2048 * MIB;
 /** The engine does not report when it has ended an aborted transfer. This is the time for each `BUFFERED_BYTES`. */
 const WIND_DOWN_MS = 5000;
+/** A bzip2 layer can promise more than any disk has, and the engine ends when that is full. */
+const WIND_DOWN_MAX_MS = 120_000;
 const NEVER = new AbortController().signal;
 /** The cause may have been another writer, so a shortage is trusted for longer only when it has repeated. */
 const SHORTAGE_MS = { first: 60_000, factor: 4, max: 3_600_000 };
@@ -70,7 +72,7 @@ interface Room {
 /** A transfer that waits, runs or winds down. */
 interface Claim extends Transfer {
   isWriting: boolean;
-  /** What the engine may write beyond the usual overrun. Until the layers have been examined, the most possible. */
+  /** What the engine may write beyond the usual overrun. Until the layers have been examined, the most for zstd. */
   extraBytes: number;
   isExamined: boolean;
   /** Finds `extraBytes`, at its first call. */
@@ -109,7 +111,7 @@ const megabytes = (bytes: number): string => `${Math.round(bytes / MIB)} MB`;
 function describeNeed({ neededBytes = 0, extraBytes, isPull }: Claim, learnedBytes: number): string {
   if (learnedBytes > neededBytes) return `the last attempt has needed more than ${megabytes(learnedBytes)}`;
   if (extraBytes > 0)
-    return `the engine could not be stopped while it unpacks up to ${megabytes(extraBytes + BUFFERED_BYTES)} of a zstd layer`;
+    return `the engine could not be stopped while it unpacks up to ${megabytes(extraBytes + BUFFERED_BYTES)} of one layer`;
   return isPull ? "the size of a pull is not known in advance" : `the load needs ${megabytes(neededBytes)}`;
 }
 
@@ -187,7 +189,8 @@ export class ImageSpace {
   /** The last transfer that stops writing removes the files of all aborted ones. */
   async #windDown(claim: Claim): Promise<void> {
     if (claim.isWriting) {
-      await pause(this.options.clock, Math.ceil(WIND_DOWN_MS * (1 + claim.extraBytes / BUFFERED_BYTES)), NEVER);
+      const delayMs = Math.ceil(WIND_DOWN_MS * (1 + claim.extraBytes / BUFFERED_BYTES));
+      await pause(this.options.clock, Math.min(delayMs, WIND_DOWN_MAX_MS), NEVER);
       claim.isWriting = false;
       this.#hasAborted = true;
     }

@@ -1,4 +1,4 @@
-// Reads an image's zstd layers from its registry, and stores none of them, to learn how early its pull must be aborted.
+// Reads an image's layers from its registry, and stores none of them, to learn how early its pull must be aborted.
 import { json } from "node:stream/consumers";
 
 import type { Clock } from "@steppe/shared";
@@ -14,7 +14,7 @@ import {
   type PulledImage,
   Repository,
 } from "./repository.js";
-import { EXPANSION_BYTES_MAX, largestExpansion } from "./zstd-expansion.js";
+import { EXPANSION_BYTES_MAX, largestExpansion } from "./buffer-expansion.js";
 
 const CACHED_LAYERS_MAX = 1000;
 
@@ -40,8 +40,8 @@ export class LayerExpansions {
   ) {}
 
   /**
-   * The `largestExpansion` of the image's layers. Without a manifest it is 0: the engine may have a proxy that the
-   * agent lacks, and the worst case would then refuse ordinary images that fit.
+   * The `largestExpansion` of the image's layers. Without a manifest it is 0: the engine's proxy may need a
+   * password, and the worst case would then refuse ordinary images that fit.
    */
   async largestOf(pull: Pull, ended: AbortSignal): Promise<number> {
     const endMs = this.clock.monotonicMs() + pull.timeoutMs;

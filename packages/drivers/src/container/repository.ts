@@ -61,11 +61,26 @@ interface EngineRegistries {
   readonly IndexConfigs?: Readonly<Record<string, { readonly Secure?: boolean; readonly Mirrors?: string[] | null }>>;
 }
 
+interface EngineInfo {
+  readonly RegistryConfig?: EngineRegistries;
+  readonly HttpProxy?: string;
+  readonly HttpsProxy?: string;
+  readonly NoProxy?: string;
+}
+
+/** Undefined if the engine has no proxy, or one with a login, which it does not tell. */
+function proxyVariablesOf(info: EngineInfo | undefined): RegistryRequest["proxyVariables"] {
+  const proxies = [info?.HttpProxy, info?.HttpsProxy].map((proxy = "") => (proxy.includes("@") ? "" : proxy));
+  const [HTTP_PROXY, HTTPS_PROXY] = proxies;
+  return proxies.some(Boolean) ? { HTTP_PROXY, HTTPS_PROXY, NO_PROXY: info?.NoProxy } : undefined;
+}
+
 export class Repository {
   readonly #host: string;
   readonly #path: string;
   #origin = "";
   #tls: RegistryRequest["tls"] = {};
+  #proxyVariables: RegistryRequest["proxyVariables"];
   #authorization: Record<string, string> = {};
 
   constructor(private readonly pulled: PulledImage) {
@@ -73,10 +88,19 @@ export class Repository {
     this.#path = repositoryOf(pulled.name).slice(this.#host.length + 1);
   }
 
-  /** Finds the address that responds, among those that the engine would try: the registry's, and its mirrors. */
+  /** Tries the agent's own way to the registry, and then the engine's proxy. */
   async connect(): Promise<void> {
-    const { engine, skipsVerification } = this.pulled;
-    const info = await engine.json<{ RegistryConfig?: EngineRegistries }>({ path: "/info" }).catch(() => undefined);
+    const info = await this.pulled.engine.json<EngineInfo>({ path: "/info" }).catch(() => undefined);
+    await this.#findOrigin(info).catch(async (error: unknown) => {
+      this.#proxyVariables = proxyVariablesOf(info);
+      if (!this.#proxyVariables) throw error;
+      await this.#findOrigin(info);
+    });
+  }
+
+  /** Finds the address that responds, among those that the engine would try: the registry's, and its mirrors. */
+  async #findOrigin(info: EngineInfo | undefined): Promise<void> {
+    const { skipsVerification } = this.pulled;
     const { IndexConfigs: known, Mirrors, InsecureRegistryCIDRs: ranges } = info?.RegistryConfig ?? {};
     const isHub = this.#host === "docker.io";
     const mirrors = known?.[this.#host]?.Mirrors ?? (isHub ? Mirrors : undefined) ?? [];
@@ -137,7 +161,8 @@ export class Repository {
   #send(url: URL, request: Partial<RegistryRequest>): ReturnType<ImageSource["sendToRegistry"]> {
     const { send, timeoutMs } = this.pulled;
     if (!send) throw new Error("this driver cannot reach registries");
-    return send(url, { timeoutMs, bytesMax: DOCUMENT_BYTES_MAX, redirectsMax: 5, tls: this.#tls, ...request });
+    const route = { tls: this.#tls, proxyVariables: this.#proxyVariables };
+    return send(url, { timeoutMs, bytesMax: DOCUMENT_BYTES_MAX, redirectsMax: 5, ...route, ...request });
   }
 }
 

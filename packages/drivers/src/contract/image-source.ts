@@ -21,6 +21,8 @@ export interface RegistryRequest {
   readonly bytesMax: number;
   readonly redirectsMax: number;
   readonly tls: { ca?: string[]; cert?: string; key?: string; rejectUnauthorized?: boolean };
+  /** In place of the HTTP_PROXY, HTTPS_PROXY and NO_PROXY of this process. */
+  readonly proxyVariables?: Readonly<Record<string, string | undefined>> | undefined;
 }
 
 export interface WantedImage {

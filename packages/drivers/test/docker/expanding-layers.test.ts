@@ -1,6 +1,6 @@
-// Docker's classic image store unpacks up to 1 GB of a zstd layer after an abort. The test is engine and registry.
+// Docker's classic image store unpacks gigabytes of some layers after an abort. The test is engine and registry.
 import { Readable } from "node:stream";
-import { gzipSync } from "node:zlib";
+import { gunzipSync, gzipSync } from "node:zlib";
 
 import { afterEach, describe, expect, test } from "@jest/globals";
 
@@ -10,7 +10,7 @@ import { ManualClock } from "../../../shared/test/manual-clock.js";
 import { ImageAccess } from "../../src/container/image-access.js";
 import { ImageSpace } from "../../src/container/image-space.js";
 import { Images } from "../../src/container/images.js";
-import { largestExpansion } from "../../src/container/zstd-expansion.js";
+import { largestExpansion } from "../../src/container/buffer-expansion.js";
 import { Engine } from "../../src/engine/engine.js";
 import { closeStandIns, startStandIn } from "./engine-stand-in.js";
 
@@ -40,6 +40,34 @@ const frame = (blocks: Buffer[], header = "0458", checksum = "01020304"): Buffer
 const ZEROS = frame(zeros(1500));
 const ORDINARY = frame([noise(100_000), ...zeros(20)]);
 
+/** A stream of `bzip2` with 45 MB of zeros, and one of `xz` with three blocks of 4 MB. */
+const BZIP2_ZEROS = Buffer.from(
+  "425a6839314159265359c901b6c80158ab4020c00010000008200030cc0529a65248526c5492149e2ee48a70a12192036d90",
+  "hex",
+);
+const XZ_ZEROS = gunzipSync(
+  Buffer.from(
+    "H4sIAAAAAAACA/trXhURxcDA8uzaFjeWAxtYGxoamBQZBRhAwK/lyrH//wUZc2IZGPL//v+/ePt/dzsP0SLLxMAdkzSeLW5j//nuiVzTZf2j" +
+      "VjaM3hvrTnZ1+eov5r1Zv+xxj7Jg8INIiaOlXY/Kf2ybUs+TdeBeiWfKo5cxwZtYbnx34Vkdz5vr9vLp4bKO7dPC12zzfZgpm//bu0Mgx+l0" +
+      "h30MQ/8Fv/VqGlMK5W37VR4WzFuuHP9G43Trxakzuuq0Jn5SL/0ueYBthu+MvzfWX53Af0Q1+MfXiWaGrEs3vMs/WODrznNxouCqtQmyu85t" +
+      "VJeIiWx7mRYUse9l2ZrIJ0+jWTl+Hr+19s/vIO2Ss3LRCk4/7wbb/tBM4bRuOK2Vc3+r9Ycje/XiV/Hbeac5TRDm+y8w+UdhReQP7rP/p2q4" +
+      "8a/8U3Pv9ywDvbAD/a2fmxsPpFLZ6j0e6s8i5v8XYNRmeFMcvPzvvnU1hlLzt/ca5o2cMCDN6kB++00NjHcYWBkcXy3TZWDIznGtucSZeHs0" +
+      "LY+m5dG0PJqWR9Py4ErLDMxnwGkZmVzxw3Eb55ekZ6ygxM0SGQUA6nMVHJQIAAA=",
+    "base64",
+  ),
+);
+/** With one block of LZMA2 chunks, and without its index. */
+const xzOf = (chunks: Buffer[]): Buffer => Buffer.concat([XZ_ZEROS.subarray(0, 12), Buffer.alloc(12, 2), ...chunks]);
+const xzZeros = (mb: number): Buffer[] =>
+  Array(mb / 2).fill(Buffer.concat([Buffer.from("9fffff0127", "hex"), Buffer.alloc(296)]));
+const XZ_NOISE = Buffer.concat([Buffer.from("02ffff", "hex"), layerOf("noise", 65_536)]);
+const bzip2Of = (...parts: Buffer[][]): Buffer => Buffer.concat(parts.flat());
+const shifted = (bytes: Buffer, bits: number): Buffer =>
+  Buffer.from(
+    (BigInt(`0x10${bytes.toString("hex")}`) << BigInt(bits)).toString(16).slice(-2 * bytes.length - 2),
+    "hex",
+  );
+
 describe("the largest expansion", () => {
   const SKIPPABLE = Buffer.from("5a2a4d1803000000010203", "hex");
   test.each([
@@ -53,6 +81,18 @@ describe("the largest expansion", () => {
       Buffer.concat([SKIPPABLE, frame(zeros(1), "2005", ""), frame(zeros(2)), frame(zeros(4), "8158070a0b0c0d", "")]),
       7,
     ],
+    ["the blocks of xz", XZ_ZEROS, 12],
+    ["a second stream of xz", Buffer.concat([XZ_ZEROS, XZ_ZEROS]), 12 + 15],
+    ["xz runs that are far apart", xzOf([...xzZeros(300), XZ_NOISE, XZ_NOISE, XZ_NOISE, ...xzZeros(200)]), 300],
+    [
+      "bzip2 blocks at every bit",
+      bzip2Of(
+        [BZIP2_ZEROS],
+        [1, 2, 3, 4, 5, 6, 7].map((bits) => shifted(BZIP2_ZEROS, bits)),
+      ),
+      356,
+    ],
+    ["bzip2 blocks that are far apart", bzip2Of([BZIP2_ZEROS, layerOf("noise", 60_000), BZIP2_ZEROS]), 44],
   ])("of %s does not depend on the chunks", async (_, layer, mb) => {
     for (const size of [5, 4096]) {
       const chunks = Array.from({ length: Math.ceil(layer.length / size) }, (_, at) =>
@@ -63,9 +103,10 @@ describe("the largest expansion", () => {
   });
 });
 
-async function startNode(layer: Buffer, freeMB: number, { isClassic = true, hasImage = false } = {}) {
+async function startNode(layer: Buffer, freeMB: number, { isClassic = true, hasImage = false, proxy = "" } = {}) {
   const node = { freeMB, pulls: 0, isPulling: false, reads: [] as string[], missing: /^$/, looks: 0 };
   const endpoint = await startStandIn(({ method, path }, response) => {
+    if (path === "/info") return void response.end(JSON.stringify({ HttpsProxy: proxy }));
     if (method !== "POST") return void response.writeHead(hasImage && path.includes("sha256") ? 200 : 404).end("{}");
     Object.assign(node, { pulls: node.pulls + 1, isPulling: true });
     response.on("close", () => (node.isPulling = false));
@@ -73,7 +114,8 @@ async function startNode(layer: Buffer, freeMB: number, { isClassic = true, hasI
   const layers = [{ digest: digestOf(layer), mediaType: "application/vnd.oci.image.layer.v1.tar+zstd" }];
   const manifest = Buffer.from(JSON.stringify({ config: { digest: CONFIG }, layers }));
   const index = Buffer.from(JSON.stringify({ manifests: [{ digest: digestOf(manifest) }] }));
-  const sendToRegistry = ({ pathname }: URL) => {
+  const sendToRegistry = ({ pathname }: URL, { proxyVariables }) => {
+    if ((proxyVariables?.HTTPS_PROXY ?? "") !== proxy) return Promise.reject(new Error("unreachable"));
     node.reads.push(pathname);
     const body = Readable.from([pathname.includes("blobs") ? layer : pathname.endsWith("/1") ? index : manifest]);
     return Promise.resolve({ status: node.missing.test(pathname) ? 503 : 200, headers: {}, body });
@@ -111,8 +153,26 @@ async function startNode(layer: Buffer, freeMB: number, { isClassic = true, hasI
 test("a layer of zeros does not reach the engine if its buffer could fill the disk, and is read once", async () => {
   const node = await startNode(ZEROS, 600);
   for (const _attempt of [1, 2])
-    expect((await node.pull()).refusal).toMatch(/up to 1280 MB of a zstd layer.*600 MB free, and 1408 MB must stay/);
+    expect((await node.pull()).refusal).toMatch(/up to 1280 MB of one layer.*600 MB free, and 1408 MB must stay/);
   expect([node.pulls, node.reads.filter((path) => path.includes("blobs")).length]).toEqual([0, 1]);
+});
+
+test.each([
+  ["xz", xzOf(xzZeros(1500))],
+  ["bzip2", bzip2Of(Array(30).fill(BZIP2_ZEROS))],
+])("neither does one in %s", async (_, layer) => {
+  const node = await startNode(layer, 1000);
+  expect((await node.pull()).refusal).toMatch(/up to 1\d{3} MB of one layer/);
+});
+
+test.each([
+  ["is used", "http://proxy.test:3128", ZEROS, "of one layer"],
+  ["lets an ordinary image through", "http://proxy.test:3128", ORDINARY, undefined],
+  ["is not used with its masked login", "http://xxxxx:xxxxx@proxy.test:3128", ZEROS, undefined],
+])("if only the engine has a proxy, that %s", async (_, proxy, layer, reason) => {
+  const node = await startNode(layer, 1000, { proxy });
+  expect((await node.pull()).refusal).toEqual(reason && expect.stringContaining(reason));
+  expect(node.reads.length > 0).toBe(!proxy.includes("@"));
 });
 
 test.each([2000, 20_000])("with %d MB free, its pull is aborted while that buffer still fits", async (freeMB) => {
@@ -127,6 +187,8 @@ test.each([2000, 20_000])("with %d MB free, its pull is aborted while that buffe
 
 test.each([
   ["an ordinary zstd layer", ORDINARY, {}],
+  ["an ordinary xz layer", xzOf([XZ_NOISE, ...xzZeros(20)]), {}],
+  ["an ordinary bzip2 layer", bzip2Of([BZIP2_ZEROS, layerOf("noise", 200_000), BZIP2_ZEROS]), {}],
   ["a gzip layer, whatever its media type", gzipSync("layer"), {}],
   ["an image that the engine has", ZEROS, { hasImage: true }],
   ["the containerd store", ZEROS, { isClassic: false }],
@@ -151,7 +213,7 @@ test("with plenty of room the registry gets no request, and a sudden shortage on
 test("a zstd layer that cannot be read counts as the worst, but a manifest that cannot be read stops no pull", async () => {
   const node = await startNode(ORDINARY, 600);
   node.missing = /blobs/;
-  expect((await node.pull()).refusal).toContain("of a zstd layer");
+  expect((await node.pull()).refusal).toContain("of one layer");
   node.missing = /manifests/;
   expect((await node.pull()).refusal).toBeUndefined();
 });
