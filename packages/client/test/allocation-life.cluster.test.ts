@@ -1,9 +1,9 @@
 import { existsSync } from "node:fs";
-import { readFile, rm } from "node:fs/promises";
+import { readFile, rm, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
 import { afterEach, describe, expect, test } from "@jest/globals";
-import type { AllocClientUpdate, Service, Task, Template } from "@steppe/structs";
+import { type AllocClientUpdate, hasSucceeded, type Service, type Task, type Template } from "@steppe/structs";
 
 import { unmountSecretsIn } from "../../../test/support/leaks.mjs";
 import { until } from "../../../test/support/until.js";
@@ -155,4 +155,26 @@ test("a node that was given up keeps a copy with stop_on_client_after only if it
   server.failures.set("GET assignments", { status: 400, times: Infinity });
   server.missedIndex = 2;
   await server.status(row.ID, "complete");
+});
+
+test("work that finishes without an agent has succeeded, although the watchdog stops its sidecar", async () => {
+  const [server, directory] = [await startServer(), await temporaryDirectory()];
+  server.ttlMs = 500;
+  const [dataDir, finish, ready, stopped] = ["data", "finish", "ready", "stopped"].map((name) =>
+    path.join(directory, name),
+  );
+  const first = await startClient(() => [server.address], dataDir);
+  const main = shellTask(`until [ -e ${finish} ]; do sleep 0.1; done`);
+  const script = `trap 'touch ${stopped}; exit' INT; touch ${ready}; while :; do sleep 1 & wait $!; done`;
+  const sidecar = shellTask(script, { Name: "proxy", Lifecycle: SIDECAR, KillTimeout: 8e9 });
+  const row = allocation([{ ...main, KillTimeout: 0 }, sidecar], {
+    group: { Disconnect: { StopOnClientAfter: 2e9 } as never },
+  });
+  server.assign(row);
+  await until(() => existsSync(ready) && server.updates.get(row.ID)?.TaskStates?.["t"]?.StartedAt, "both tasks");
+  await first.stop({ leaveTasksRunning: true });
+  await writeFile(finish, "");
+  await until(() => existsSync(stopped), "the watchdog's signal");
+  await startClient(() => [server.address], dataDir);
+  expect(hasSucceeded({ ...(await server.status(row.ID, "complete")), DesiredStatus: "run" })).toBe(true);
 });

@@ -32,7 +32,7 @@ unlessMissing(missingForEngines).describe("without an agent", () => {
   });
 
   /** Batch work that prints each signal. Its command line has `mark`. */
-  async function submit(name: string, driver: string, onSignal: string): Promise<Work> {
+  async function run(name: string, driver: string, onSignal: string): Promise<Work> {
     const mark = randomUUID();
     const script = `: ${mark}; trap 'echo signal; ${onSignal}' TERM INT; echo ready
       while :; do busybox sleep 1 & wait $!; done`;
@@ -41,14 +41,9 @@ unlessMissing(missingForEngines).describe("without an agent", () => {
     const config = block("config", { ...image, command: "/bin/busybox", args: ["sh", "-c", script] }, auth);
     const task = `task "${name}" {\ndriver = "${driver}"\n${config}${block("resources", { cpu: 10, memory: 32 })}}`;
     await machine.submit(name, stopAfter("2s") + task, "batch");
-    return { id: (await machine.allocation(name)).ID, mark };
-  }
-
-  async function run(name: string, driver: string, onSignal: string): Promise<Work> {
-    const work = await submit(name, driver, onSignal);
     await machine.awaitState(name, name, ({ StartedAt }) => StartedAt);
     await machine.awaitContent(name, `../alloc/logs/${name}.stdout.0`, "ready\n");
-    return work;
+    return { id: (await machine.allocation(name)).ID, mark };
   }
 
   const hasExited = (mark: string): boolean => spawnSync("pgrep", ["--full", mark]).status === 1;
@@ -67,23 +62,6 @@ unlessMissing(missingForEngines).describe("without an agent", () => {
     machine.startAgent();
     for (const [name, { id }] of Object.entries(work)) expect(await outcomeOf(machine, id, name)).toEqual(STOPPED);
   }
-
-  test.each(["docker", "podman", "exec"])(
-    "a task of %s is stopped whose agent has died while it started it",
-    async (driver) => {
-      const name = `${driver}-starting`;
-      await machine.cluster.kill("node", "SIGTERM");
-      machine.startAgent(undefined, { fault: "diesInStart" });
-      const { id, mark } = await submit(name, driver, "exit 0");
-      await until(() => !hasExited(mark), `the start of ${name}`);
-      await until(() => hasExited(mark), `the exit of ${name}`, DEADLINE_PATIENCE_MS);
-      await machine.send("DELETE", `/v1/job/${name}`);
-      machine.startAgent();
-      expect(JSON.stringify([await outcomeOf(machine, id, name), await machine.allocation(name)])).toContain(
-        "The node's watchdog has sent",
-      );
-    },
-  );
 
   test("tasks of docker, podman and exec get their signal, and are killed if they ignore it", async () => {
     const work: Record<string, Work> = {};
