@@ -9,7 +9,7 @@ const NO_LINK_PREVIEWS = 4;
 
 export type AlertEntry = Pick<
   ProblemRecord,
-  "Summary" | "Command" | "SinceMs" | "EndMs" | "Severity" | "Due" | "Sent" | "SentMs"
+  "Summary" | "Command" | "SinceMs" | "ReturnMs" | "EndMs" | "Severity" | "Due" | "Sent" | "SentMs"
 >;
 
 export interface AlertSender {
@@ -48,11 +48,12 @@ export function alertText(sender: AlertSender, entries: readonly AlertEntry[]): 
   ].join("\n");
 }
 
-function linesOf({ Summary, Command, SinceMs, EndMs, Severity, Due, Sent }: AlertEntry): string[] {
+function linesOf({ Summary, Command, SinceMs, ReturnMs, EndMs, Severity, Due, Sent }: AlertEntry): string[] {
   const summary = plainLine(Summary);
-  if (EndMs > 0) return [`ENDED: ${summary}`, `From ${minuteText(SinceMs)} to ${minuteText(EndMs)}`];
+  const [since, from] = ReturnMs === undefined ? ["Since", "From"] : ["On and off since", "On and off from"];
+  if (EndMs > 0) return [`ENDED: ${summary}`, `${from} ${minuteText(SinceMs)} to ${minuteText(EndMs)}`];
   const label = Sent === Due ? `STILL ${Severity.toUpperCase()}` : `${Sent === "" ? "" : "NOW "}${Due.toUpperCase()}`;
-  return [`${label}: ${summary}`, `Since ${minuteText(SinceMs)}. Next: ${plainLine(Command)}`];
+  return [`${label}: ${summary}`, `${since} ${minuteText(SinceMs)}. Next: ${plainLine(Command)}`];
 }
 
 /** A name can neither begin a line of its own, nor end the code block around the message. */

@@ -26,10 +26,19 @@ export interface Times {
   readonly monotonicMs: number;
 }
 
+interface Look extends Times {
+  /** Whether nothing is known of the problem's subject, so that its absence from the findings proves no end. */
+  readonly isUnknown: (problem: Pick<Problem, "Kind" | "Subject">) => boolean;
+}
+
 interface Sighting {
   finding: Finding;
   readonly sinceMs: number;
+  /** When it was last found after an absence. */
+  returnMs: number | undefined;
   isPresent: boolean;
+  /** It has certainly been absent since it was last found. */
+  wasAbsent: boolean;
   last: Times;
   /** The sum of the times in which the problem was present. */
   lastedMs: number;
@@ -44,10 +53,8 @@ export interface RecordChanges {
   readonly removed: string[];
 }
 
-interface RecordFacts extends Times {
+interface RecordFacts extends Look {
   readonly hasAlerts: boolean;
-  /** Whether nothing is known of the record's subject, so that its absence from the findings proves no end. */
-  readonly isUnknown: (record: ProblemRecord) => boolean;
 }
 
 type RecordOf = (id: string) => ProblemRecord | undefined;
@@ -55,34 +62,42 @@ type RecordOf = (id: string) => ProblemRecord | undefined;
 export class ProblemTimeline {
   readonly #sightings = new Map<string, Sighting>();
   readonly #startedMs: number;
+  #lookedMs = -Infinity;
+  /** The IDs of earlier leaders' records whose problems this leader has certainly seen absent. */
+  readonly #missed = new Set<string>();
 
   constructor(monotonicMs: number) {
     this.#startedMs = monotonicMs;
   }
 
-  /** Takes all present problems, and returns them with their starts. */
-  note(findings: readonly Finding[], times: Times, recordOf: RecordOf): Problem[] {
+  /** Takes all present problems, and returns each with the time since which it has been present without a break. */
+  note(findings: readonly Finding[], { isUnknown, ...times }: Look, recordOf: RecordOf): Problem[] {
     const ids = new Set(findings.map(({ ID }) => ID));
+    const hasJustLooked = times.monotonicMs - this.#lookedMs < END_AFTER_MS;
+    this.#lookedMs = times.monotonicMs;
     for (const [id, sighting] of this.#sightings) {
       // A follower looks only when it has no leader, so what it saw the last time may have been another outage.
-      if (ids.has(id) && sighting.isPresent && times.monotonicMs - sighting.last.monotonicMs >= END_AFTER_MS)
-        this.#sightings.delete(id);
+      if (ids.has(id) && !hasJustLooked) this.#sightings.delete(id);
       if (ids.has(id)) continue;
       sighting.isPresent = false;
+      sighting.wasAbsent ||= !isUnknown(sighting.finding);
       // A recorded problem keeps its sighting, which has the time of its end.
       if (isOver(sighting, times) && (recordOf(id)?.EndMs ?? 1) > 0) this.#sightings.delete(id);
     }
     return findings.map((finding) => {
-      const sighting = this.#sightings.get(finding.ID) ?? firstSighting(finding, times, recordOf(finding.ID));
+      const sighting =
+        this.#sightings.get(finding.ID) ??
+        firstSighting(finding, times, recordOf(finding.ID), this.#missed.delete(finding.ID));
+      if (sighting.wasAbsent) sighting.returnMs = startOf(finding, times);
       const passedMs = sighting.isPresent ? Math.min(times.monotonicMs - sighting.last.monotonicMs, GAP_MS_MAX) : 0;
       const keepsSeverity = finding.Severity === sighting.finding.Severity;
       sighting.lastedMs += passedMs;
       sighting.severityMs = keepsSeverity && sighting.isPresent ? sighting.severityMs + passedMs : 0;
       sighting.hasImproved ||= isImprovement(sighting, recordOf(finding.ID));
-      Object.assign(sighting, { finding, isPresent: true, last: times });
+      Object.assign(sighting, { finding, isPresent: true, wasAbsent: false, last: times });
       this.#sightings.set(finding.ID, sighting);
       const { isFading: _, ...problem } = finding;
-      return { ...problem, SinceMs: sighting.sinceMs };
+      return { ...problem, SinceMs: sighting.returnMs ?? sighting.sinceMs };
     });
   }
 
@@ -95,6 +110,8 @@ export class ProblemTimeline {
       if (record) changes.records.push(record);
     }
     for (const record of stored) {
+      if (!this.#sightings.has(record.ID) && !facts.isUnknown(record) && !isFoundLate(record))
+        this.#missed.add(record.ID);
       const EndMs = record.EndMs || this.#endOf(record, facts);
       if (EndMs === 0) continue;
       if (this.#sightings.get(record.ID)?.isPresent) continue;
@@ -117,12 +134,20 @@ export class ProblemTimeline {
 const isOver = ({ isPresent, last }: Sighting, { monotonicMs }: Times): boolean =>
   !isPresent && monotonicMs - last.monotonicMs >= END_AFTER_MS;
 
-function firstSighting(finding: Finding, times: Times, record: ProblemRecord | undefined): Sighting {
-  const sinceMs = Math.round(record?.SinceMs ?? Math.min(finding.SinceMs ?? Infinity, times.nowMs));
+const startOf = ({ SinceMs = Infinity }: Finding, { nowMs }: Times): number => Math.round(Math.min(SinceMs, nowMs));
+
+/** A new leader finds these only after its own attempts have failed, or a server has lagged for a while. */
+const isFoundLate = ({ Kind, Severity }: ProblemRecord): boolean =>
+  ["replication", "loop", "alerts"].includes(Kind) || (Kind === "server" && Severity === "warning");
+
+function firstSighting(finding: Finding, times: Times, record: ProblemRecord | undefined, isMissed: boolean): Sighting {
+  const [sinceMs, returnMs] = [record?.SinceMs ?? startOf(finding, times), record?.ReturnMs];
+  const wasAbsent = record !== undefined && (record.EndMs > 0 || isMissed);
   // The time under earlier leaders counts, but not all of it: the whole cluster may have been off since the record.
-  const inheritedMs = Math.min(Math.max(0, times.nowMs - sinceMs), ALERT_AFTER_MS - RECORD_AFTER_MS);
-  const lastedMs = record ? inheritedMs : 0;
-  return { finding, sinceMs, isPresent: false, last: times, lastedMs, severityMs: 0, hasImproved: false };
+  const inheritedMs = Math.min(Math.max(0, times.nowMs - (returnMs ?? sinceMs)), ALERT_AFTER_MS - RECORD_AFTER_MS);
+  const lastedMs = record && !wasAbsent ? inheritedMs : 0;
+  const progress = { isPresent: false, last: times, lastedMs, severityMs: 0, hasImproved: false };
+  return { finding, sinceMs, returnMs, wasAbsent, ...progress };
 }
 
 /** The end of an outage is sent although a warning remains. Otherwise that warning would hide the next outage. */
@@ -134,7 +159,7 @@ const isImprovement = ({ finding, severityMs }: Sighting, stored: ProblemRecord 
 
 /** The record of a present problem, if it has to be written. Its text is that of the last alert that was due. */
 function changedRecord(sighting: Sighting, stored: ProblemRecord | undefined): ProblemRecord | undefined {
-  const { finding, sinceMs, lastedMs, severityMs, hasImproved } = sighting;
+  const { finding, sinceMs: SinceMs, returnMs: ReturnMs, lastedMs, severityMs, hasImproved } = sighting;
   if (!stored && lastedMs < RECORD_AFTER_MS) return undefined;
   const { Due = "", Sent = "" } = stored ?? {};
   // A service that crashes every few minutes, and is back at once, must not send two alerts each time.
@@ -142,10 +167,11 @@ function changedRecord(sighting: Sighting, stored: ProblemRecord | undefined): P
   const hasLasted = Due === "" ? lastedMs >= ALERT_AFTER_MS : severityMs >= worseAfterMs;
   const isDue = (hasLasted && !finding.isFading && isWorse(finding.Severity, Due)) || isImprovement(sighting, stored);
   const reminds = stored !== undefined && !finding.isFading && needsReminder(stored, sighting.last.nowMs);
-  if (stored && !isDue && !reminds) return stored.EndMs === 0 ? undefined : { ...stored, EndMs: 0 };
+  if (stored && !isDue && !reminds)
+    return stored.EndMs === 0 && stored.ReturnMs === ReturnMs ? undefined : { ...stored, ReturnMs, EndMs: 0 };
   const { ID, Kind, Severity, Namespace, Subject, Summary, Command } = finding;
   const progress = { Due: isDue ? Severity : Due, Sent, SentMs: 0, EndMs: 0, CreateIndex: 0, ModifyIndex: 0 };
-  return { ID, Kind, Severity, Namespace, Subject, Summary, Command, SinceMs: sinceMs, ...progress };
+  return { ID, Kind, Severity, Namespace, Subject, Summary, Command, SinceMs, ReturnMs, ...progress };
 }
 
 /** A time far in the future was written by a wrong clock. */

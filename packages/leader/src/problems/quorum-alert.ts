@@ -39,7 +39,8 @@ export class QuorumAlert {
     if (!state.get("alerts", ALERTS_KEY)) return this.#entry ? await this.#store(null) : undefined;
     const entry = this.#entry;
     if (entry && !problem && entry.EndMs === 0) await this.#store({ ...entry, EndMs: Math.round(clock.nowMs()) });
-    else if (entry && problem && entry.EndMs > 0) await this.#store({ ...entry, EndMs: 0 });
+    else if (entry && problem && entry.EndMs > 0 && this.#isDue())
+      await this.#store({ ...entry, ReturnMs: problem.SinceMs, EndMs: 0 });
     else if (!entry && problem && this.#isDue()) {
       const { Summary, Command, SinceMs = clock.nowMs() } = problem;
       await this.#store({
@@ -53,7 +54,8 @@ export class QuorumAlert {
         SentMs: 0,
       });
     }
-    await this.#send(signal);
+    // An end that has yet to be sent waits during an election or a restart, which must not prolong the old outage.
+    if (!problem || this.#entry?.EndMs === 0) await this.#send(signal);
   }
 
   #isDue(): boolean {

@@ -8,14 +8,7 @@ import {
 import type { Problems, ServerContext } from "@steppe/server-context";
 import { EventLoopSlices, Mutex, sleep } from "@steppe/shared";
 import type { Change, ReadView } from "@steppe/state";
-import {
-  type AgentReport,
-  ALERTS_KEY,
-  isUnresponsiveNode,
-  type Problem,
-  type ProblemKind,
-  type ProblemRecord,
-} from "@steppe/structs";
+import { type AgentReport, ALERTS_KEY, isUnresponsiveNode, type Problem, type ProblemKind } from "@steppe/structs";
 
 import { finding, machineName } from "../finding.js";
 import { JobProblems } from "./job-problems.js";
@@ -129,18 +122,18 @@ export class ProblemMonitor implements Problems, ProblemFinder {
       nowMs: clock.nowMs(),
       monotonicMs: clock.monotonicMs(),
       hasAlerts: state.get("alerts", ALERTS_KEY) !== undefined,
-      isUnknown: (record) => this.#isUnknown(record),
+      isUnknown: (record) => this.#isUnknown(record, this.#last?.problems ?? []),
     });
     // The webhook would hear of its own failure only when that is over, and the late alerts show it anyway.
     return { ...changes, records: changes.records.filter(({ ID }) => ID !== "alerts/webhook") };
   }
 
-  #isUnknown({ Kind, Subject }: ProblemRecord): boolean {
+  #isUnknown({ Kind, Subject }: Pick<Problem, "Kind" | "Subject">, present: readonly Finding[]): boolean {
     if (REPORTED_KINDS.includes(Kind)) return this.#unreported.has(Subject);
     // A node's disk is in the state, also for a node of an older release.
     if (Kind === "disk") return this.#unreported.has(Subject) && !this.#respondingNodes.has(Subject);
     // A machine's dead server hides its dead node.
-    return Kind === "node" && (this.#last?.problems ?? []).some(({ ID }) => ID === `server/${Subject}`);
+    return Kind === "node" && present.some(({ ID }) => ID === `server/${Subject}`);
   }
 
   async #pollServers(): Promise<void> {
@@ -169,7 +162,11 @@ export class ProblemMonitor implements Problems, ProblemFinder {
     const jobs = await slices.run(this.#jobs.find(view, times.nowMs, times.monotonicMs));
     const seen = { jobs, quorum: this.quorum(), reports: this.#reportsByName(view), alertFailures: this.alertFailures };
     const findings = await slices.run(findProblems(this.#context, view, seen));
-    const problems = this.#timeline.note(findings, times, (id) => view.get("problems", id));
+    const problems = this.#timeline.note(
+      findings,
+      { ...times, isUnknown: (problem) => this.#isUnknown(problem, findings) },
+      (id) => view.get("problems", id),
+    );
     this.#last = { problems, index: view.index, atMs: times.monotonicMs };
     return problems;
   }

@@ -69,6 +69,8 @@ export interface ProblemList {
 
 /** A problem that has lasted. The row carries its start, and what remains to be sent, from one leader to the next. */
 export interface ProblemRecord extends Omit<Problem, "Detail"> {
+  /** Set if it has been absent since `SinceMs`: when it last returned. Lists show this time, and alerts `SinceMs`. */
+  ReturnMs?: number | undefined;
   /** The highest severity that has lasted long enough for an alert. */
   Due: Severity | "";
   /** The highest severity that the webhook has accepted. */
