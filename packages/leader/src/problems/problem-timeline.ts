@@ -63,8 +63,8 @@ export class ProblemTimeline {
   readonly #sightings = new Map<string, Sighting>();
   readonly #startedMs: number;
   #lookedMs = -Infinity;
-  /** The IDs of earlier leaders' records whose problems this leader has certainly seen absent. */
-  readonly #missed = new Set<string>();
+  /** When nothing was last known of a record's subject, by the monotonic clock. */
+  readonly #unknownMs = new Map<string, number>();
 
   constructor(monotonicMs: number) {
     this.#startedMs = monotonicMs;
@@ -78,16 +78,15 @@ export class ProblemTimeline {
     for (const [id, sighting] of this.#sightings) {
       // A follower looks only when it has no leader, so what it saw the last time may have been another outage.
       if (ids.has(id) && !hasJustLooked) this.#sightings.delete(id);
-      if (ids.has(id)) continue;
-      sighting.isPresent = false;
-      sighting.wasAbsent ||= !isUnknown(sighting.finding);
+      if (!ids.has(id)) {
+        sighting.isPresent = false;
+        sighting.wasAbsent ||= !isUnknown(sighting.finding);
+      }
       // A recorded problem keeps its sighting, which has the time of its end.
       if (isOver(sighting, times) && (recordOf(id)?.EndMs ?? 1) > 0) this.#sightings.delete(id);
     }
     return findings.map((finding) => {
-      const sighting =
-        this.#sightings.get(finding.ID) ??
-        firstSighting(finding, times, recordOf(finding.ID), this.#missed.delete(finding.ID));
+      const sighting = this.#sightings.get(finding.ID) ?? firstSighting(finding, times, recordOf(finding.ID));
       if (sighting.wasAbsent) sighting.returnMs = startOf(finding, times);
       const passedMs = sighting.isPresent ? Math.min(times.monotonicMs - sighting.last.monotonicMs, GAP_MS_MAX) : 0;
       const keepsSeverity = finding.Severity === sighting.finding.Severity;
@@ -110,24 +109,31 @@ export class ProblemTimeline {
       if (record) changes.records.push(record);
     }
     for (const record of stored) {
-      if (!this.#sightings.has(record.ID) && !facts.isUnknown(record) && !isFoundLate(record))
-        this.#missed.add(record.ID);
-      const EndMs = record.EndMs || this.#endOf(record, facts);
-      if (EndMs === 0) continue;
       if (this.#sightings.get(record.ID)?.isPresent) continue;
-      if (record.Due === "" || !facts.hasAlerts) changes.removed.push(record.ID);
-      else if (record.EndMs === 0) changes.records.push({ ...record, EndMs });
+      const next = record.EndMs > 0 ? record : this.#absentRecord(record, facts);
+      if (next.EndMs > 0 && (record.Due === "" || !facts.hasAlerts)) changes.removed.push(record.ID);
+      else if (next.EndMs !== record.EndMs || next.AbsentMs !== record.AbsentMs) changes.records.push(next);
     }
+    for (const id of this.#unknownMs.keys()) if (!byId.has(id)) this.#unknownMs.delete(id);
     return changes;
   }
 
-  /** 0 unless the problem has certainly ended. */
-  #endOf(record: ProblemRecord, facts: RecordFacts): number {
-    if (facts.isUnknown(record)) return 0;
+  /** The record of a problem that was not found. It has an end once the problem has certainly ended. */
+  #absentRecord(record: ProblemRecord, facts: RecordFacts): ProblemRecord {
+    const { nowMs, monotonicMs } = facts;
+    if (facts.isUnknown(record)) {
+      this.#unknownMs.set(record.ID, monotonicMs);
+      return record;
+    }
     const sighting = this.#sightings.get(record.ID);
-    if (sighting) return isOver(sighting, facts) ? Math.round(sighting.last.nowMs) : 0;
-    const leadsMs = facts.monotonicMs - this.#startedMs;
-    return leadsMs >= NEW_LEADER_MS ? Math.round(facts.nowMs - NEW_LEADER_MS) : 0;
+    const isNewLeader = monotonicMs - this.#startedMs < NEW_LEADER_MS;
+    const isFoundLate = !sighting && takesTimeToFind(record);
+    if (isFoundLate && isNewLeader) return record;
+    const AbsentMs = Math.round(sighting?.last.nowMs ?? record.AbsentMs ?? nowMs - (isFoundLate ? NEW_LEADER_MS : 0));
+    // A machine that has just started may not have measured anything yet.
+    const knownMs = monotonicMs - (this.#unknownMs.get(record.ID) ?? -Infinity);
+    const hasEnded = (sighting ? isOver(sighting, facts) : !isNewLeader) && knownMs >= END_AFTER_MS;
+    return { ...record, AbsentMs, EndMs: hasEnded ? AbsentMs : 0 };
   }
 }
 
@@ -137,12 +143,12 @@ const isOver = ({ isPresent, last }: Sighting, { monotonicMs }: Times): boolean 
 const startOf = ({ SinceMs = Infinity }: Finding, { nowMs }: Times): number => Math.round(Math.min(SinceMs, nowMs));
 
 /** A new leader finds these only after its own attempts have failed, or a server has lagged for a while. */
-const isFoundLate = ({ Kind, Severity }: ProblemRecord): boolean =>
+const takesTimeToFind = ({ Kind, Severity }: ProblemRecord): boolean =>
   ["replication", "loop", "alerts"].includes(Kind) || (Kind === "server" && Severity === "warning");
 
-function firstSighting(finding: Finding, times: Times, record: ProblemRecord | undefined, isMissed: boolean): Sighting {
+function firstSighting(finding: Finding, times: Times, record: ProblemRecord | undefined): Sighting {
   const [sinceMs, returnMs] = [record?.SinceMs ?? startOf(finding, times), record?.ReturnMs];
-  const wasAbsent = record !== undefined && (record.EndMs > 0 || isMissed);
+  const wasAbsent = record !== undefined && (record.EndMs > 0 || record.AbsentMs !== undefined);
   // The time under earlier leaders counts, but not all of it: the whole cluster may have been off since the record.
   const inheritedMs = Math.min(Math.max(0, times.nowMs - (returnMs ?? sinceMs)), ALERT_AFTER_MS - RECORD_AFTER_MS);
   const lastedMs = record && !wasAbsent ? inheritedMs : 0;
@@ -161,14 +167,18 @@ const isImprovement = ({ finding, severityMs }: Sighting, stored: ProblemRecord 
 function changedRecord(sighting: Sighting, stored: ProblemRecord | undefined): ProblemRecord | undefined {
   const { finding, sinceMs: SinceMs, returnMs: ReturnMs, lastedMs, severityMs, hasImproved } = sighting;
   if (!stored && lastedMs < RECORD_AFTER_MS) return undefined;
-  const { Due = "", Sent = "" } = stored ?? {};
+  const { Due = "", SentMs = 0, EndMs = 0 } = stored ?? {};
+  // The receiver may have got the end although the request has failed. The return is then sent like a new problem.
+  const Sent = EndMs > 0 ? "" : (stored?.Sent ?? "");
+  const known = Sent === "" && SentMs > 0 ? "" : Due;
   // A service that crashes every few minutes, and is back at once, must not send two alerts each time.
   const worseAfterMs = hasImproved ? ALERT_AFTER_MS : WORSE_AFTER_MS;
-  const hasLasted = Due === "" ? lastedMs >= ALERT_AFTER_MS : severityMs >= worseAfterMs;
-  const isDue = (hasLasted && !finding.isFading && isWorse(finding.Severity, Due)) || isImprovement(sighting, stored);
+  const hasLasted = known === "" ? lastedMs >= ALERT_AFTER_MS : severityMs >= worseAfterMs;
+  const isDue = (hasLasted && !finding.isFading && isWorse(finding.Severity, known)) || isImprovement(sighting, stored);
   const reminds = stored !== undefined && !finding.isFading && needsReminder(stored, sighting.last.nowMs);
+  const isCurrent = stored?.EndMs === 0 && stored.AbsentMs === undefined && stored.ReturnMs === ReturnMs;
   if (stored && !isDue && !reminds)
-    return stored.EndMs === 0 && stored.ReturnMs === ReturnMs ? undefined : { ...stored, ReturnMs, EndMs: 0 };
+    return isCurrent ? undefined : { ...stored, Sent, ReturnMs, AbsentMs: undefined, EndMs: 0 };
   const { ID, Kind, Severity, Namespace, Subject, Summary, Command } = finding;
   const progress = { Due: isDue ? Severity : Due, Sent, SentMs: 0, EndMs: 0, CreateIndex: 0, ModifyIndex: 0 };
   return { ID, Kind, Severity, Namespace, Subject, Summary, Command, SinceMs, ReturnMs, ...progress };

@@ -40,7 +40,7 @@ export class QuorumAlert {
     const entry = this.#entry;
     if (entry && !problem && entry.EndMs === 0) await this.#store({ ...entry, EndMs: Math.round(clock.nowMs()) });
     else if (entry && problem && entry.EndMs > 0 && this.#isDue())
-      await this.#store({ ...entry, ReturnMs: problem.SinceMs, EndMs: 0 });
+      await this.#store({ ...entry, ReturnMs: problem.SinceMs, EndMs: 0, Sent: "", SentMs: 0 });
     else if (!entry && problem && this.#isDue()) {
       const { Summary, Command, SinceMs = clock.nowMs() } = problem;
       await this.#store({

@@ -99,6 +99,21 @@ test("a problem is sent again when it worsens, and when it improves for more tha
   expect(receiver.alerts).toHaveLength(4);
 });
 
+test("a machine that reports again must be well for a minute before its problem ends", async () => {
+  const { receiver, cluster } = await start();
+  const [{ ID }] = cluster.server.state.scan("nodes");
+  site.monitor.noteReport(ID, { TimeMs: cluster.clock.nowMs(), CertificateExpiryMs: cluster.clock.nowMs() + 1e9 });
+  await site.pass(130);
+  site.elect();
+  await site.pass(200);
+  // A server's first report after its start has no measurements yet.
+  site.monitor.noteReport(ID, { TimeMs: cluster.clock.nowMs() });
+  await site.pass(50);
+  expect(receiver.alerts).toHaveLength(1);
+  await site.pass(20);
+  expect(receiver.alerts.slice(1)).toEqual([expect.stringMatching(/^ENDED: The certificate/)]);
+});
+
 test("elections keep a problem's start, and neither lose nor repeat its alerts", async () => {
   const { receiver, cluster } = await start();
   await cluster.register(serviceJob("huge", { MemoryMB: 1e6 }));
@@ -136,6 +151,34 @@ test("what begins and ends while the webhook fails is sent afterwards, and the h
   await site.pass(70);
   expect([receiver.alerts, await site.problems()]).toEqual([[`ENDED: ${FAILS}`], []]);
   expect(receiver.beats.length).toBeGreaterThan(beats);
+});
+
+test("a problem that returns is sent anew if the receiver may have got its end", async () => {
+  const { receiver } = await start();
+  site.loopErrors = { drainer: "no" };
+  await site.pass(130);
+  // A proxy's timeout does not tell whether the message has arrived.
+  receiver.status.webhook = 504;
+  site.loopErrors = {};
+  await site.pass(80);
+  site.loopErrors = { drainer: "again" };
+  await site.pass(10);
+  receiver.status.webhook = 200;
+  await site.pass(100);
+  expect(receiver.alerts).toHaveLength(1);
+  await site.pass(200);
+  expect(receiver.alerts).toEqual([`WARNING: ${FAILS}`, `WARNING: ${FAILS}`]);
+});
+
+test("a problem that returns just after its end was sent gets its two minutes", async () => {
+  const { receiver } = await start();
+  site.loopErrors = { drainer: "no" };
+  await site.pass(130);
+  site.loopErrors = {};
+  while (receiver.alerts.length < 2) await site.pass(5);
+  site.loopErrors = { drainer: "again" };
+  await site.pass(100);
+  expect(receiver.alerts).toHaveLength(2);
 });
 
 test("a heartbeat that fails is a problem", async () => {

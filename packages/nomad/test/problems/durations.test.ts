@@ -75,6 +75,24 @@ test("a new leader that has seen a job well gives its next problem a new start, 
   expect([await listedStart(), site.receiver.alerts]).toEqual([secondMs, []]);
 });
 
+test("an election keeps the time at which a problem has left the list", async () => {
+  const firstMs = await breakJob();
+  await site.pass(130);
+  await stopJob();
+  await site.pass(30);
+  await site.cluster.register(serviceJob("huge", { MemoryMB: 1e6 }));
+  await site.cluster.clock.pass(0);
+  site.elect();
+  expect(await listedStart()).toBeGreaterThan(firstMs + 160_000);
+  await stopJob();
+  const endMs = site.cluster.clock.nowMs();
+  for (const seconds of [40, 80, 100]) {
+    site.elect();
+    await site.pass(seconds);
+  }
+  expect(durations().at(-1)).toBe(`On and off from ${minuteText(firstMs)} to ${minuteText(endMs)}`);
+});
+
 test("a problem keeps its start while a new leader has no report of its machine", async () => {
   const { clock, server } = site.cluster;
   const [{ ID }] = server.state.scan("nodes");
@@ -88,7 +106,8 @@ test("a problem keeps its start while a new leader has no report of its machine"
   expect(await site.problems()).toMatchObject([{ SinceMs }]);
 });
 
-test("a later election does not prolong a time without a leader whose end the webhook has yet to accept", async () => {
+/** Has a time without a leader, whose alert is sent and whose end is refused. `run` resolves with its own start. */
+async function loseLeader() {
   const { cluster, receiver } = site;
   const { context } = cluster.server;
   const alert = new QuorumAlert(context, { read: () => Promise.resolve(undefined), write: () => Promise.resolve() });
@@ -105,8 +124,19 @@ test("a later election does not prolong a time without a leader whose end the we
   receiver.status.webhook = 503;
   const end = await run(200, true);
   receiver.status.webhook = 200;
+  return { run, start, end };
+}
+
+test("a second time without a leader is sent, because the receiver may have got the end of the first", async () => {
+  const { run, start } = await loseLeader();
+  await run(200, false);
+  expect(durations()).toEqual([`Since ${start}`, `On and off since ${start}`]);
+});
+
+test("a later election does not prolong a time without a leader whose end the webhook has yet to accept", async () => {
+  const { run, start, end } = await loseLeader();
   await run(20, false);
-  expect(receiver.alerts).toHaveLength(1);
+  expect(site.receiver.alerts).toHaveLength(1);
   await run(20, true);
   expect(durations()).toEqual([`Since ${start}`, `From ${start} to ${end}`]);
 });

@@ -71,9 +71,11 @@ export interface ProblemList {
 export interface ProblemRecord extends Omit<Problem, "Detail"> {
   /** Set if it has been absent since `SinceMs`: when it last returned. Lists show this time, and alerts `SinceMs`. */
   ReturnMs?: number | undefined;
+  /** Set while it is absent, and may still return: when it has left the list. */
+  AbsentMs?: number | undefined;
   /** The highest severity that has lasted long enough for an alert. */
   Due: Severity | "";
-  /** The highest severity that the webhook has accepted. */
+  /** The highest severity that the webhook has accepted. Empty again if it may have got the end since. */
   Sent: Severity | "";
   /** When the webhook has accepted the last alert. 0 while one is due. */
   SentMs: number;
