@@ -10,12 +10,13 @@ const HELP = `Usage: npm run sim -- [--seeds N] [--seed FIRST] [--seconds S] [--
        npm run sim -- --seed X --replay [--steps 1,2] [--jobs web,db] [--servers N] [--log-version N] [--trace]
        npm run sim -- --raft [--seeds N] [--seed FIRST] [--seconds S] [--options NAME=VALUE,...]
        npm run sim -- --raft --seed X --replay [--options NAME=VALUE,...] [--quiet]
-       npm run sim -- --releases | --regions [--seeds N] [--seed FIRST] [--keep-going] [--replay] [--trace]
-       npm run sim -- --mutants [--raft | --releases | --regions] [--only REGULAR-EXPRESSION] [--budget SECONDS]
-       npm run sim -- [--raft | --releases | --regions] --list`;
+       npm run sim -- --releases | --regions | --alerts [--seeds N] [--seed FIRST] [--keep-going] [--replay] [--trace]
+       npm run sim -- --mutants [--raft | --releases | --regions | --alerts] [--only REGULAR-EXPRESSION] [--budget SECONDS]
+       npm run sim -- [--raft | --releases | --regions | --alerts] --list`;
 
 const texts = ["seeds", "seconds", "seed", "options", "steps", "jobs", "servers", "log-version", "only", "budget"];
-const switches = ["raft", "releases", "regions", "replay", "quiet", "trace", "keep-going", "mutants", "list", "help"];
+const suites = ["releases", "regions", "alerts"];
+const switches = ["raft", ...suites, "replay", "quiet", "trace", "keep-going", "mutants", "list", "help"];
 const values = readArguments();
 if (values.help) {
   console.log(HELP);
@@ -23,12 +24,12 @@ if (values.help) {
 }
 
 await prepare();
-const { JOB_KINDS, mutations, productMutations, regionMutations, releaseMutations } =
+const { alertMutations, JOB_KINDS, mutations, productMutations, regionMutations, releaseMutations } =
   await import("../packages/sim/dist/index.js");
 const { LOG_VERSION } = await import("../packages/state/dist/index.js");
 // Only the simulation of Raft has `--options`.
 const isRaft = values.raft || values.options !== undefined;
-const suite = ["releases", "regions"].find((name) => values[name]);
+const suite = suites.find((name) => values[name]);
 const simulation = await import(`./sim/${isRaft ? "raft" : (suite ?? "product")}.mjs`);
 const changes = withoutUndefined(isRaft ? raftChanges() : productChanges());
 const firstSeed = numberOf("seed", 0) ?? Math.floor(Math.random() * 1e9);
@@ -37,7 +38,7 @@ let good = true;
 if (values.list) simulation.list();
 else if (values.mutants) {
   const only = values.only === undefined ? undefined : new RegExp(values.only);
-  const all = [...mutations, ...productMutations, ...releaseMutations, ...regionMutations].filter(
+  const all = [...mutations, ...productMutations, ...releaseMutations, ...regionMutations, ...alertMutations].filter(
     (bug) => suite === undefined || bug.suite === suite,
   );
   good = await runMutants(values.raft ? mutations : all, {

@@ -23,7 +23,7 @@ export async function runMutants(mutations, { only, budgetMs = BUDGET_MS }) {
   mkdirSync(directory, { recursive: true });
   const queue = [...chosen.entries()];
   const rows = [];
-  const soundSeeds = { product: new Set(), releases: new Set(), regions: new Set() };
+  const soundSeeds = { product: new Set(), releases: new Set(), regions: new Set(), alerts: new Set() };
   const worker = async () => {
     for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
       const [number, mutation] = next;

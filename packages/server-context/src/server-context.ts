@@ -9,6 +9,7 @@ import type {
   OidcRequests,
   WorkloadIdentities,
 } from "@steppe/access";
+import type { sendLimitedRequest } from "@steppe/api";
 import type { AgentReport, Node, Problem } from "@steppe/structs";
 
 import type { ApiRequest, ApiResponse, Metrics, PipelineContext, RegionCalls } from "@steppe/pipeline";
@@ -165,6 +166,8 @@ export interface ServerContext extends PipelineContext {
   readonly keyring: Keyring;
   /** The way to the certificate authority of the ingress. */
   readonly acme: Acme;
+  /** Replaces the real requests to the URLs for alerts, in a simulation. */
+  readonly sendAlertRequest?: typeof sendLimitedRequest | undefined;
   /** Absent in a context that makes no backups. */
   readonly backups?: BackupStorage | undefined;
   /** Absent in a context without a data directory. */

@@ -17,3 +17,6 @@ export { BACKUP_SCRIPTS, simulateBackup } from "./backup/run.js";
 export { regionMutations } from "./regions/mutations.js";
 export { simulateRegions } from "./regions/run.js";
 export { REGION_FAULTS, REGION_STEPS, regionScriptOf } from "./regions/script.js";
+export { ALERT_FAULTS } from "./alerts/faults.js";
+export { alertMutations } from "./alerts/mutations.js";
+export { simulateAlerts } from "./alerts/run.js";

@@ -14,7 +14,7 @@ export interface Mutation extends Edit {
   /** Further edits, each in another file, for a bug that two places guard against. */
   readonly also?: readonly Edit[];
   /** The simulation of clusters or of releases looks for it, in place of the transcripts and that of Raft. */
-  readonly suite?: "product" | "releases" | "regions";
+  readonly suite?: "product" | "releases" | "regions" | "alerts";
   /** For that suite: the features, jobs and steps that a seed should have. Skipping other seeds only saves time. */
   readonly needs?: readonly string[];
   /** The test that catches a bug which the search needs too long for. It is run in place of the search. */

@@ -1,4 +1,12 @@
-import { type Clock, onBackgroundError, type Random, seededRandom, systemClock, type Timer } from "@steppe/shared";
+import {
+  type Clock,
+  inBackground,
+  onBackgroundError,
+  type Random,
+  seededRandom,
+  systemClock,
+  type Timer,
+} from "@steppe/shared";
 
 import { EventQueue } from "./event-queue.js";
 import { Violation } from "./violation.js";
@@ -86,6 +94,19 @@ export class World {
     } finally {
       Object.assign(systemClock, real);
       onBackgroundError(undefined);
+    }
+  }
+
+  /** Runs until `story` has ended, which it must by `untilMs`. Returns the first Violation. */
+  async play(story: Promise<void>, untilMs: number, check: () => void): Promise<Violation | undefined> {
+    let isOver = false;
+    inBackground(story.then(() => (isOver = true)));
+    try {
+      await this.run(untilMs, check, () => isOver);
+      return isOver ? undefined : new Violation("liveness", "the run does not end");
+    } catch (error) {
+      if (error instanceof Violation) return error;
+      throw error;
     }
   }
 

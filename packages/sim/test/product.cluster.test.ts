@@ -125,7 +125,7 @@ const NOT_SIMULATED: Record<string, RegExp> = {
   "`steppe migrate` needs a Nomad to read from": /^(objectsImport|importsForget)$/,
   "regions.cluster.test.ts requires these of the simulation of several regions": /^multiregion/,
   "images are files, and their store has a fault test of its own": /^image(Begin|Complete|sCollect)$/,
-  "alerts need real sockets, so only the list of problems is simulated": /^(problemsUpdate|alertsSet)$/,
+  "alerts.cluster.test.ts requires these of the simulation of alerts": /^(problemsUpdate|alertsSet)$/,
   "it changes nothing": /^noop$/,
 };
 

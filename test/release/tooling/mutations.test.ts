@@ -6,7 +6,13 @@ import { fileURLToPath } from "node:url";
 
 import { describe, expect, test } from "@jest/globals";
 
-import { mutations, productMutations, regionMutations, releaseMutations } from "../../../packages/sim/src/index.js";
+import {
+  alertMutations,
+  mutations,
+  productMutations,
+  regionMutations,
+  releaseMutations,
+} from "../../../packages/sim/src/index.js";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 
@@ -22,7 +28,7 @@ describe("the mutation suite", () => {
   });
 
   test("each edit of a bug of the whole product fits the sources in one place", () => {
-    for (const bug of [...productMutations, ...releaseMutations, ...regionMutations])
+    for (const bug of [...productMutations, ...releaseMutations, ...regionMutations, ...alertMutations])
       for (const { file, before } of [bug, ...(bug.also ?? [])]) {
         const places = readFileSync(join(root, file), "utf8").split(before).length - 1;
         expect({ name: bug.name, places }).toEqual({ name: bug.name, places: 1 });

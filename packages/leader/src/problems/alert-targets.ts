@@ -15,6 +15,7 @@ const TIMEOUT_MS = 10_000;
 const RESPONSE_BYTES_MAX = 64 * 1024;
 
 type Storage = Pick<ServerContext, "state" | "keyring">;
+type Sender = Pick<ServerContext, "sendAlertRequest">;
 
 /** Undefined if alerts are not set up. @throws `keyUnavailable` */
 export function alertTargetsOf({ state, keyring }: Storage): AlertTargets | undefined {
@@ -29,18 +30,24 @@ export function alertsRow({ state, keyring }: Storage, targets: AlertTargets): A
   return { KeyID, Data, CreateIndex: 0, ModifyIndex: state.get("alerts", ALERTS_KEY)?.ModifyIndex ?? 0 };
 }
 
-export function sendAlert({ Webhook, Format }: AlertTargets, text: string, signal?: AbortSignal): Promise<void> {
+export function sendAlert(
+  sender: Sender,
+  { Webhook, Format }: AlertTargets,
+  text: string,
+  signal?: AbortSignal,
+): Promise<void> {
   const { type, body } = ALERT_BODIES[Format](text);
-  return call("the webhook", Webhook, { method: "POST", headers: { "Content-Type": type }, body, signal });
+  return call(sender, "the webhook", Webhook, { method: "POST", headers: { "Content-Type": type }, body, signal });
 }
 
-export const sendHeartbeat = ({ Heartbeat }: AlertTargets, signal?: AbortSignal): Promise<void> =>
-  call("the heartbeat URL", Heartbeat, { signal });
+export const sendHeartbeat = (sender: Sender, { Heartbeat }: AlertTargets, signal?: AbortSignal): Promise<void> =>
+  call(sender, "the heartbeat URL", Heartbeat, { signal });
 
 /** A redirect counts as a failure: it would take the secret path to another host, or turn a POST into a GET. */
-async function call(target: string, url: string, request: Partial<LimitedRequest>): Promise<void> {
+async function call(sender: Sender, target: string, url: string, request: Partial<LimitedRequest>): Promise<void> {
   const limits = { timeoutMs: TIMEOUT_MS, bytesMax: RESPONSE_BYTES_MAX };
-  const { status, body } = await sendLimitedRequest(new URL(url), { ...request, ...limits }).catch((error: unknown) => {
+  const send = sender.sendAlertRequest ?? sendLimitedRequest;
+  const { status, body } = await send(new URL(url), { ...request, ...limits }).catch((error: unknown) => {
     throw errors.alertNotDelivered({ target, reason: reasonOf(error) });
   });
   body.destroy();

@@ -31,7 +31,10 @@ export interface ProblemFinder {
   review(): Promise<RecordChanges>;
 }
 
-type LoopContext = Pick<ServerContext, "state" | "clock" | "logger" | "propose" | "keyring" | "config">;
+type LoopContext = Pick<
+  ServerContext,
+  "state" | "clock" | "logger" | "propose" | "keyring" | "config" | "sendAlertRequest"
+>;
 
 /**
  * Records the problems that last, and sends them to the webhook. An alert is recorded as due before it is sent, and as
@@ -97,7 +100,8 @@ export class ProblemLoop implements Reconciler {
     if (due.length === 0) return this.#noteFailure("webhook", undefined);
     if (clock.monotonicMs() < this.#nextMessageMs) return;
     this.#nextMessageMs = clock.monotonicMs() + MESSAGE_INTERVAL_MS;
-    const failure = await sendAlert(targets, alertText(config, due), signal).then(() => undefined, errorMessage);
+    const text = alertText(config, due);
+    const failure = await sendAlert(this.#context, targets, text, signal).then(() => undefined, errorMessage);
     if (signal.aborted) return;
     this.#noteFailure("webhook", failure);
     if (failure === undefined) await this.#write(afterAlert(due, clock.nowMs()), signal);
@@ -110,7 +114,7 @@ export class ProblemLoop implements Reconciler {
     if (clock.monotonicMs() < this.#nextHeartbeatMs) return;
     // Half a run's interval earlier, so that timers that are slightly early do not add a whole one.
     const earliestMs = clock.monotonicMs() - PROBLEM_INTERVAL_MS / 2;
-    const failure = await sendHeartbeat(targets, signal).then(() => undefined, errorMessage);
+    const failure = await sendHeartbeat(this.#context, targets, signal).then(() => undefined, errorMessage);
     if (signal.aborted) return;
     this.#nextHeartbeatMs = earliestMs + (failure === undefined ? HEARTBEAT_INTERVAL_MS : MESSAGE_INTERVAL_MS);
     this.#noteFailure("heartbeat", failure);

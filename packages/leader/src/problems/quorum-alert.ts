@@ -73,7 +73,7 @@ export class QuorumAlert {
     this.#nextMessageMs = clock.monotonicMs() + MESSAGE_INTERVAL_MS;
     try {
       const targets = alertTargetsOf(this.#context);
-      if (targets) await sendAlert(targets, alertText(config, [entry]), signal);
+      if (targets) await sendAlert(this.#context, targets, alertText(config, [entry]), signal);
     } catch (error) {
       return logger.warn(`alerts: ${errorMessage(error)}`);
     }

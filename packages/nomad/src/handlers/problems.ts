@@ -56,8 +56,9 @@ export const problemHandlers = {
     const alerts = alertsRow(context, targets);
     // URLs that do not work must not replace those that do.
     try {
-      if (targets.Heartbeat !== "") await sendHeartbeat(targets);
-      await sendAlert(targets, `${titleOf(config)}\nThis is a test. Problems that last two minutes are sent here.`);
+      if (targets.Heartbeat !== "") await sendHeartbeat(context, targets);
+      const text = `${titleOf(config)}\nThis is a test. Problems that last two minutes are sent here.`;
+      await sendAlert(context, targets, text);
     } catch (error) {
       throw errors.alertTestFailed({ reason: errorMessage(error) });
     }

@@ -9,7 +9,7 @@ import { newServerKeys } from "../product/cluster/keys.js";
 import { MAIN_TASK } from "../product/nodes/application.js";
 import type { Machine } from "../product/nodes/machine.js";
 import { Site } from "../releases/site.js";
-import { Violation } from "../violation.js";
+import type { Violation } from "../violation.js";
 import { World } from "../world.js";
 import { DataModel } from "./model.js";
 import { SimulatedStorage } from "./storage.js";
@@ -66,20 +66,7 @@ export async function simulateBackup(
   const clock = new SimulatedProcess(world, { rate: 1, wallOffsetMs: 0 }, world.randomFor("thread")).clock();
   return await world.withSystemClock(clock, async () => {
     const team = new Team(world, script);
-    let isOver = false;
-    let violation: Violation | undefined;
-    inBackground(team.play().then(() => (isOver = true)));
-    try {
-      await world.run(
-        RUN_MAX_MS,
-        () => team.site.servers.observe(),
-        () => isOver,
-      );
-      if (!isOver) throw new Violation("liveness", "the run does not end");
-    } catch (error) {
-      if (!(error instanceof Violation)) throw error;
-      violation = error;
-    }
+    const violation = await world.play(team.play(), RUN_MAX_MS, () => team.site.servers.observe());
     return { violation, story: team.site.story.linesFor(violation), commands: team.site.servers.commands };
   });
 }

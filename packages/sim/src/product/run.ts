@@ -4,7 +4,7 @@ import { type CommandName, LOG_VERSION } from "@steppe/state";
 import { Faults } from "../faults.js";
 import { faultNames, type SimulationOptions, standardOptions } from "../options.js";
 import { EPOCH_MS, SimulatedProcess } from "../process.js";
-import { Violation } from "../violation.js";
+import type { Violation } from "../violation.js";
 import { World } from "../world.js";
 import { SimulatedAuthority } from "./cluster/authority.js";
 import { Servers } from "./cluster/servers.js";
@@ -65,20 +65,7 @@ export async function simulateProduct(script: Script, onTrace?: (line: string) =
   return await world.withSystemClock(clock, async () => {
     const scenario = assemble(world, script);
     const { servers, story, nodes } = scenario.parts;
-    let isOver = false;
-    let violation: Violation | undefined;
-    inBackground(play(scenario, script).then(() => (isOver = true)));
-    try {
-      await world.run(
-        RUN_MAX_MS,
-        () => servers.observe(),
-        () => isOver,
-      );
-      if (!isOver) throw new Violation("liveness", "the run does not end");
-    } catch (error) {
-      if (!(error instanceof Violation)) throw error;
-      violation = error;
-    }
+    const violation = await world.play(play(scenario, script), RUN_MAX_MS, () => servers.observe());
     const taskStarts = nodes.machines.reduce((sum, { applications }) => sum + applications.length, 0);
     const counts = { seconds: world.nowMs / 1000, steps: world.steps, commands: servers.commands, taskStarts };
     return { violation, story: story.linesFor(violation), ...counts };

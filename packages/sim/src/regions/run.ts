@@ -1,4 +1,4 @@
-import { inBackground, must } from "@steppe/shared";
+import { must } from "@steppe/shared";
 import { type CommandName, deploymentOf } from "@steppe/state";
 import { deploymentActive } from "@steppe/structs";
 
@@ -7,7 +7,7 @@ import { RegionsModel } from "../product/model/regions.js";
 import type { Application } from "../product/nodes/application.js";
 import { Story } from "../product/story/story.js";
 import type { Site } from "../releases/site.js";
-import { Violation } from "../violation.js";
+import type { Violation } from "../violation.js";
 import { World } from "../world.js";
 import { Federation } from "./federation.js";
 import type { RegionScript } from "./script.js";
@@ -32,20 +32,7 @@ export async function simulateRegions(script: RegionScript, onTrace?: (line: str
   const clock = new SimulatedProcess(world, { rate: 1, wallOffsetMs: 0 }, world.randomFor("thread")).clock();
   return await world.withSystemClock(clock, async () => {
     const run = new RegionsRun(world, script);
-    let isOver = false;
-    let violation: Violation | undefined;
-    inBackground(run.play().then(() => (isOver = true)));
-    try {
-      await world.run(
-        RUN_MAX_MS,
-        () => run.federation.observe(),
-        () => isOver,
-      );
-      if (!isOver) throw new Violation("liveness", "the run does not end");
-    } catch (error) {
-      if (!(error instanceof Violation)) throw error;
-      violation = error;
-    }
+    const violation = await world.play(run.play(), RUN_MAX_MS, () => run.federation.observe());
     const commands = new Set(script.regions.flatMap((name) => [...run.federation.site(name).servers.commands]));
     return { violation, story: run.story.linesFor(violation), commands };
   });

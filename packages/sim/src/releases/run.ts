@@ -5,7 +5,7 @@ import { type Deployment, deploymentActive } from "@steppe/structs";
 
 import { SimulatedProcess } from "../process.js";
 import type { Application } from "../product/nodes/application.js";
-import { Violation } from "../violation.js";
+import type { Violation } from "../violation.js";
 import { World } from "../world.js";
 import { type Interference, Killed, ReleaseCommand } from "./command.js";
 import {
@@ -61,20 +61,7 @@ export async function simulateReleases(
   return await world.withSystemClock(clock, async () => {
     const team = new Team(world, script);
     const { site, outcomes, rollbacks } = team;
-    let isOver = false;
-    let violation: Violation | undefined;
-    inBackground(team.play().then(() => (isOver = true)));
-    try {
-      await world.run(
-        RUN_MAX_MS,
-        () => site.servers.observe(),
-        () => isOver,
-      );
-      if (!isOver) throw new Violation("liveness", "the run does not end");
-    } catch (error) {
-      if (!(error instanceof Violation)) throw error;
-      violation = error;
-    }
+    const violation = await world.play(team.play(), RUN_MAX_MS, () => site.servers.observe());
     return { violation, story: site.story.linesFor(violation), outcomes, rollbacks, seconds: world.nowMs / 1000 };
   });
 }

@@ -42,7 +42,7 @@ export class Site {
     serverCount: number,
     observer: SiteObserver,
     backups?: NodesOptions["backups"] & ServersOptions["backups"],
-    options: Partial<Pick<ServersOptions, "region" | "logVersion">> = {},
+    options: Partial<Pick<ServersOptions, "region" | "logVersion" | "receiver">> = {},
   ) {
     const story = (this.story = new Story(world));
     const ignore = (): void => undefined;

@@ -11,6 +11,7 @@ import {
   LogVersions,
   type MachineProbe,
   MultiregionWatcher,
+  ProblemLoop,
   VolumeHandovers,
 } from "@steppe/leader";
 import { MultiregionChangeLoop, type NomadContext, ProblemMonitor } from "@steppe/nomad";
@@ -50,6 +51,7 @@ export interface ContextParts {
   readonly nodeAgents: NodeAgents & { machineResponds(node: Node): boolean };
   readonly acme: Acme;
   readonly backups?: NomadContext["backups"];
+  readonly sendAlertRequest?: NomadContext["sendAlertRequest"];
   /** Set if there are other regions. The loops call them with `token`. */
   readonly region?:
     { readonly name: string; readonly calls: NomadContext["regions"]; readonly token: string } | undefined;
@@ -63,7 +65,11 @@ export interface ContextParts {
 export const httpAddressOf = ({ address }: ServerAddress): string => address.replace(/\d+$/, "4646");
 
 /** The context of the real handlers, and the real loops, of a server without ACLs. */
-export function makeContext(parts: ContextParts): { context: NomadContext; loops: LeaderLoops } {
+export function makeContext(parts: ContextParts): {
+  context: NomadContext;
+  loops: LeaderLoops;
+  monitor: ProblemMonitor;
+} {
   const { address, state, raft, clock, random } = parts;
   const region = parts.region?.name ?? REGION;
   const keyring = new SimulatedKeyring(state, parts.keys);
@@ -119,9 +125,9 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
     events: undefined,
     agent: new Proxy({} as NomadContext["agent"], { get: absent }),
   };
-  const monitor = new ProblemMonitor(context, { report: absent, problemsOf: absent });
+  const monitor = new ProblemMonitor(context, { report: () => Promise.resolve(undefined), problemsOf: absent });
   const loops = makeLoops(parts, context, monitor);
-  return { context, loops };
+  return { context, loops, monitor };
 }
 
 function makeLoops(parts: ContextParts, context: NomadContext, monitor: ProblemMonitor): LeaderLoops {
@@ -151,13 +157,15 @@ function makeLoops(parts: ContextParts, context: NomadContext, monitor: ProblemM
             }),
           ]
         : []),
-      // The list follows the changes as on a real leader. Nothing is recorded or sent.
-      {
-        name: "problems",
-        start: () => monitor.setLeading(true),
-        stop: () => monitor.setLeading(false),
-        observe: (changes) => monitor.observe(changes),
-      },
+      // Without a receiver the list follows the changes as on a real leader, and nothing is recorded.
+      parts.sendAlertRequest
+        ? new ProblemLoop(context, monitor)
+        : {
+            name: "problems",
+            start: () => monitor.setLeading(true),
+            stop: () => monitor.setLeading(false),
+            observe: (changes) => monitor.observe(changes),
+          },
     ],
   });
 }

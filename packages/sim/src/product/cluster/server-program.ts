@@ -1,7 +1,7 @@
 import { CONSUL_PREFIX } from "@steppe/api";
 import { ConsulApi } from "@steppe/consul";
-import type { LeaderLoops } from "@steppe/leader";
-import { handlers, type NomadContext } from "@steppe/nomad";
+import { type LeaderLoops, PROBLEM_INTERVAL_MS, QuorumAlert } from "@steppe/leader";
+import { handlers, type NomadContext, type ProblemMonitor } from "@steppe/nomad";
 import {
   clusterOf,
   fetchState,
@@ -49,11 +49,12 @@ export interface Installation {
   /** The next start finds a peers file that lists only this server. */
   hasPeersFile: boolean;
   recovered?: RecoveredCluster;
+  quorumAlert?: string;
 }
 
 export interface Surroundings extends Pick<
   ContextParts,
-  "acme" | "backups" | "hasFastCollector" | "members" | "nodeAgents" | "random" | "region"
+  "acme" | "backups" | "hasFastCollector" | "members" | "nodeAgents" | "random" | "region" | "sendAlertRequest"
 > {
   readonly network: Network;
   readonly accepts: (peer: number) => boolean;
@@ -115,7 +116,7 @@ export class ProductServer implements ServerProgram {
 
   attach(raft: RaftDriver): void {
     const { network, members } = this.#around;
-    const { context, loops } = makeContext({
+    const { context, loops, monitor } = makeContext({
       ...this.#around,
       ...this.opened,
       members: { ...members, self: () => ({ ...members.self(), cluster: this.cluster }) },
@@ -139,6 +140,7 @@ export class ProductServer implements ServerProgram {
     });
     const apis = new Apis(new Pipeline({ ...shared, handlers, callLeader }), { [CONSUL_PREFIX]: consul.pipeline });
     this.parts = { context, loops, apis };
+    if (context.sendAlertRequest) inBackground(this.#watchQuorum(context, monitor));
     raft.onLeadership((leading) => {
       if (leading) loops.start();
       else loops.stop();
@@ -163,6 +165,16 @@ export class ProductServer implements ServerProgram {
       onApplied(name, outcome.index > indexBefore);
       return outcome;
     };
+  }
+
+  async #watchQuorum(context: NomadContext, monitor: ProblemMonitor): Promise<never> {
+    const installation = this.#installation;
+    const alert = new QuorumAlert(context, {
+      read: () => Promise.resolve(installation.quorumAlert),
+      write: (text) => Promise.resolve(void (installation.quorumAlert = text)),
+    });
+    for (const { signal } = new AbortController(); ; await alert.step(monitor.quorum(), signal))
+      await sleep(context.clock, PROBLEM_INTERVAL_MS);
   }
 
   async #recordIdentity(context: NomadContext): Promise<void> {

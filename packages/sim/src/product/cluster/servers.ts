@@ -32,6 +32,8 @@ export interface ServersOptions {
   readonly backups?: { forServer(process: OpenedServer["process"]): Surroundings["backups"] } | undefined;
   /** Set if there are other regions. */
   readonly region?: { readonly name: string; forServer(process: OpenedServer["process"]): Surroundings["region"] };
+  /** Set if the servers record problems and send alerts. */
+  readonly receiver?: { clientFor(process: OpenedServer["process"]): Surroundings["sendAlertRequest"] };
   readonly hasFastCollector: boolean;
   /** Called once for each committed entry. `changes` is undefined if the whole state was replaced. */
   readonly onCommit: (state: StateStore, changes: readonly Change[] | undefined) => void;
@@ -105,6 +107,11 @@ export class Servers {
     return isVoter && context.keyring.hasActive() && context.keyring.canOpen(context.keyring.active());
   }
 
+  /** Whether `to` runs, and the network carries messages to it. */
+  reaches(from: SimulatedServer, to: SimulatedServer): boolean {
+    return to.alive && !this.environment.network.isCut(from.raftId, to.raftId);
+  }
+
   observe(): void {
     for (const server of this.#members) server.observe();
   }
@@ -148,10 +155,11 @@ export class Servers {
       hasFastCollector: this.#options.hasFastCollector,
       backups: this.#options.backups?.forServer(opened.process),
       region: this.#options.region?.forServer(opened.process),
+      sendAlertRequest: this.#options.receiver?.clientFor(opened.process),
       acme: this.#acmeOf(server, opened),
       members: {
-        members: () => this.all.map((other) => this.#memberOf(other)),
-        self: () => this.#memberOf(server),
+        members: () => this.all.map((other) => this.#memberOf(other, server)),
+        self: () => this.#memberOf(server, server),
         conflict: () => undefined,
         logVersionOf: (id) => this.#logVersionOf(this.all.find(({ address }) => address.id === id)),
       },
@@ -215,7 +223,9 @@ export class Servers {
     return true;
   }
 
-  #memberOf(server: SimulatedServer): Member {
+  #memberOf(server: SimulatedServer, viewer: SimulatedServer): Member {
+    // Only the simulation of alerts has partitions that outlast gossip's timeout.
+    const isAlive = this.#options.receiver ? this.reaches(viewer, server) : server.alive;
     const { id, name, address } = server.address;
     return {
       id,
@@ -232,7 +242,7 @@ export class Servers {
       left: false,
       lastSeenMs: 0,
       sealingKey: this.installationOf(server).keys.publicKey,
-      status: server.alive ? "alive" : "failed",
+      status: isAlive ? "alive" : "failed",
     };
   }
 }
