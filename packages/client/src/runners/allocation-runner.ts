@@ -34,7 +34,6 @@ import { HealthMonitor } from "./health-monitor.js";
 import type { NodeFacilities } from "./node-facilities.js";
 import { RollingRestarts } from "./rolling-restart.js";
 import { RunLimit } from "./run-limit.js";
-import { shutdownDelayNs } from "./shutdown-delay.js";
 import { TaskRunner } from "./task-runner.js";
 import type { TaskSetupOptions } from "./task-setup.js";
 
@@ -482,17 +481,7 @@ export class AllocationRunner implements AllocationContext {
   /** Notifies the hooks that a task is about to be killed, and returns its shutdown delay in nanoseconds. */
   #beforeTaskStops(task: TaskRunner): number {
     this.#hooks.update({ kind: "taskStopping", task: task.name });
-    if (this.#allocation.DesiredTransition?.NoShutdownDelay === true) return 0;
-    const definition = this.#tasks.definitionOf(task.name);
-    if (!definition) return 0;
-    const { halted, intention } = this.#tasks;
-    const hasExited = (other: TaskRunner | undefined): boolean => (halted ? !other?.running : other?.dead === true);
-    return shutdownDelayNs(this.group, definition, {
-      isAllocationStopped: halted || intention === "stop",
-      haveMainTasksExited: this.group.Tasks.every(
-        ({ Name, Lifecycle }) => Lifecycle || hasExited(this.tasks.get(Name)),
-      ),
-    });
+    return this.#allocation.DesiredTransition?.NoShutdownDelay === true ? 0 : this.#tasks.shutdownDelayNsOf(task.name);
   }
 
   #watchHealth(): void {

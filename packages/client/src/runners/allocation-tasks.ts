@@ -7,6 +7,7 @@ import * as events from "../tasks/task-events.js";
 import { newGate, type PhaseGate, type StopCause, taskOrder, type TaskPhase, taskPhase } from "../tasks/task-order.js";
 import { isLongRunning } from "./allocation-health.js";
 import type { TaskRunnerOptions } from "./task-runner-options.js";
+import { shutdownDelayNs } from "./shutdown-delay.js";
 import type { TaskRunner } from "./task-runner.js";
 
 export interface AllocationTasksOptions {
@@ -92,6 +93,16 @@ export class AllocationTasks {
   confirmRunning(): Promise<boolean>[] {
     const longRunning = this.all.filter(({ name }) => isLongRunning(this.definitionOf(name)));
     return longRunning.flatMap(({ handle }) => handle?.isRunning?.() ?? []);
+  }
+
+  shutdownDelayNsOf(name: string): number {
+    const [group, definition] = [this.#options.group(), this.definitionOf(name)];
+    if (!group || !definition) return 0;
+    const hasExited = (task: TaskRunner | undefined): boolean => (this.halted ? !task?.running : task?.dead === true);
+    return shutdownDelayNs(group, definition, {
+      isAllocationStopped: this.halted || this.#intention === "stop",
+      haveMainTasksExited: group.Tasks.every(({ Name, Lifecycle }) => Lifecycle || hasExited(this.runners.get(Name))),
+    });
   }
 
   definitionOf(name: string): Task | undefined {
