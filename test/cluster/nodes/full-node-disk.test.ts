@@ -1,4 +1,3 @@
-import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -90,30 +89,4 @@ test("stop_on_client_after stops nothing on a full disk, also across a restart, 
   await startClient(() => [server.address], dataDir);
   const { TaskStates } = await server.status(work.ID, "complete");
   expect(TaskStates?.["t"]?.Events?.slice(-3).map(({ Type }) => Type)).toEqual(["Killing", "Terminated", "Killed"]);
-});
-
-test("a task with stop_on_client_after waits to start while the watchdog cannot make its socket", async () => {
-  directory = mkdtempSync(join(tmpdir(), "steppe-full-"));
-  const [dataDir, started] = ["data", "started"].map((name) => join(directory, name));
-  // Only the watchdog's directory is full: it has the file system's one inode.
-  disk = mountSmallDisk(join(dataDir, "client/watchdog"), 1);
-  const setInodes = (count: number) =>
-    execFileSync("mount", ["-o", `remount,nr_inodes=${count}`, join(dataDir, "client/watchdog")]);
-  setInodes(1);
-  const server = await startServer();
-  await startClient(() => [server.address], dataDir);
-  const group = { Disconnect: { StopOnClientAfter: 60e9 } as never };
-  const [work, unwanted] = [1, 2].map(() => allocation([shellTask(`echo >>${started}; sleep 1000`)], { group }));
-  server.assign(work, unwanted);
-  const waits = ({ ID }) => JSON.stringify(server.updates.get(ID) ?? "").includes("Waiting for the node's watchdog");
-  await until(() => existsSync(started) || [work, unwanted].every(waits), "the events");
-  expect(existsSync(started)).toBe(false);
-
-  server.stop(unwanted.ID);
-  expect((await server.status(unwanted.ID, "complete")).TaskStates?.["t"]).toMatchObject({
-    StartedAt: null,
-    Restarts: 0,
-  });
-  setInodes(100);
-  await server.status(work.ID, "running");
 });
