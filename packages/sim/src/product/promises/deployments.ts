@@ -39,7 +39,9 @@ export function wrongUpdate(entry: Entry, { before, after }: ChangeOf<"allocatio
   const isUpdated = isLive(before) && !isLive(after) && after.DesiredDescription?.includes("is being updated");
   const successor = entry.view.get("allocations", after.NextAllocation ?? "");
   const couldStay = before.ClientStatus === "running" && !before.DeploymentStatus?.Canary;
-  if (isUpdated && couldStay && successor && releaseOf(successor) === releaseOf(after))
+  // The job of that name may have been purged and run again, before the scheduler could stop its copies.
+  const isSameJob = successor?.Job.CreateIndex === after.Job.CreateIndex;
+  if (isUpdated && couldStay && isSameJob && releaseOf(successor) === releaseOf(after))
     return broken(UPDATE, "is replaced, although its tasks stay the same");
   if (!isUpdated || !job || job.Type !== "service") return undefined;
   const halted = entry.view
