@@ -45,6 +45,7 @@ function cluster(nodes: Nodes, registry?: string) {
       invocation: {
         api: { request, find: () => Promise.resolve(state.job) },
         flags: { switch: (name: string) => name === "pull" && pull },
+        command: { waits: true },
         note: (text: string) => state.notes.push(text),
         out: { line: () => undefined },
       },

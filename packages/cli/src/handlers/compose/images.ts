@@ -12,20 +12,20 @@ import {
   type PullPolicy,
   REVISION_META,
 } from "@steppe/compose";
-import { groupBy, sleep, StatusError, systemClock } from "@steppe/shared";
+import { groupBy, StatusError } from "@steppe/shared";
 import { type ImageReport, isStoredImage, type Job, type NodeImage } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
 import { nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { readThroughOutage } from "../../outage.js";
+import { wait, waitingFor } from "../../waiting/wait.js";
 import type { Project } from "./project.js";
 
 const MEND_NODE = ". Mend that node, or make it ineligible";
 const AWAIT_NODE = ". Nothing was changed. See `steppe cluster health`, and run this again when its node is back";
 /** Long enough for a restart of a node's agent. */
 const SILENCE_MAX_MS = 30_000;
-const RETRY_MS = 1000;
 
 /** One task of the project, with its image. */
 interface Use {
@@ -171,7 +171,7 @@ async function provide(
 ): Promise<KnownImage | undefined> {
   const { task, name, policy, before } = use;
   const warn = (text: string): void => invocation.note(`Warning: ${task}: ${text}`);
-  const first = await askNodes(invocation, use, wanted?.digests ?? []);
+  const first = await askUntilOneResponds(invocation, use, wanted?.digests ?? []);
   if (first === undefined || (!before && first.some(({ Status }) => Status === "outdated")))
     return void warn(`the cluster's upgrade is not complete, so ${name} is run by its name, as before.`);
   const reports = first.flatMap(({ Image }) => Image ?? []);
@@ -231,10 +231,21 @@ async function agree(
   };
 }
 
-/**
- * Waits until no node pulls any more, and for a changed service until one responds. Undefined if the servers are too
- * old for the request.
- */
+/** An unchanged service needs no node, and does not wait. */
+function askUntilOneResponds(
+  invocation: Invocation,
+  use: Use,
+  digests: readonly string[],
+): ReturnType<typeof askNodes> {
+  return wait(invocation, async (state) => {
+    const nodes = await askNodes(invocation, use, digests);
+    const isSilent = nodes !== undefined && nodes.length > 0 && nodes.every(({ Status }) => Status === "unreachable");
+    if (!isSilent || !use.isChanged || state.hasLasted(SILENCE_MAX_MS)) return nodes;
+    return waitingFor(`${nodes.map(({ NodeName }) => NodeName).join(", ")} to respond, to pull ${use.name}`);
+  });
+}
+
+/** Waits until no node pulls any more. Undefined if the servers are too old for the request. */
 async function askNodes(
   invocation: Invocation,
   use: Pick<Use, "task" | "name" | "policy" | "jobID" | "group"> & Partial<Use>,
@@ -246,8 +257,7 @@ async function askNodes(
   const Constraints = (group.Constraints ?? []).filter(({ RTarget }) => RTarget !== NO_NODE);
   const pull = { Image: name, Digests: [...digests], Policy: policy, Attempt: randomUUID() };
   const body = { ...pull, JobID: jobID, TaskGroup: group.Name, Constraints };
-  const deadlineMs = systemClock.monotonicMs() + SILENCE_MAX_MS;
-  for (let shown = ""; ;) {
+  for (let isShown = false; ; isShown = true) {
     const response = await readThroughOutage(invocation, () => invocation.api.request("pullImage", { body })).catch(
       (error: unknown) => {
         if (!(error instanceof StatusError) || error.statusCode !== 404) throw error;
@@ -257,15 +267,9 @@ async function askNodes(
     if (!response) return undefined;
     const failure = response.Nodes.find(({ Status }) => Status === "failed");
     if (failure && needsAll) throw refusal(use, failure, response.Nodes.length > 1 ? MEND_NODE : "");
-    const isSilent = response.Nodes.every(({ Status }) => Status === "unreachable");
-    const mayWait = isSilent && use.isChanged === true && systemClock.monotonicMs() < deadlineMs;
-    const awaited = response.Nodes.filter(({ Status }) => mayWait || Status === "pulling");
-    if (awaited.length === 0) return response.Nodes;
-    const activity = mayWait ? "waiting for a response from" : `pulling ${name} on`;
-    const names = awaited.map(({ NodeName }) => NodeName).join(", ");
-    if (shown !== activity) invocation.out.line(`    ${nowText()}: ${task}: ${activity} ${names}`);
-    shown = activity;
-    if (mayWait) await sleep(systemClock, RETRY_MS);
+    const pulling = response.Nodes.filter(({ Status }) => Status === "pulling").map(({ NodeName }) => NodeName);
+    if (pulling.length === 0) return response.Nodes;
+    if (!isShown) invocation.out.line(`    ${nowText()}: ${task}: pulling ${name} on ${pulling.join(", ")}`);
   }
 }
 
