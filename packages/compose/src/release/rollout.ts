@@ -183,7 +183,8 @@ class Rollout {
       watch.showProgress("slow stop", `Waiting for an old copy to stop (${delay})`);
     const copies = version.TaskGroups.flatMap((group) => this.#copies(group));
     const isProven = (copy: AllocListStub): boolean => copy.DeploymentStatus?.Healthy === true && isHealthy(copy);
-    const isDue = this.#isDeploying && copies.some(isCanary) && copies.every(isProven) && !obstacleOf(watch.main);
+    const isRunning = deploymentOf(watch.main, version)?.Status === "running";
+    const isDue = isRunning && copies.some(isCanary) && copies.every(isProven) && !obstacleOf(watch.main);
     if (watch.lastedMs("promotion", isDue) >= SLOW_STOP_MS)
       watch.showProgress("promotion", "The old copies serve for up to a minute longer while a node's agent is away");
   }
