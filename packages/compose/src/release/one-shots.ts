@@ -3,6 +3,7 @@ import { type AllocListStub, hasSucceeded, type Job, runOutcome } from "@steppe/
 
 import { REVISION_META } from "../translation/revision.js";
 import type { OneShot } from "../translation/translate.js";
+import { statesOf } from "./copies.js";
 import type { JobToRegister, Step } from "./model.js";
 import type { Situation, Stage } from "./situation.js";
 import { obstacleOf, PLACEMENT_PATIENCE_MS, WAIT } from "./watch.js";
@@ -57,16 +58,16 @@ export const awaitEarlierRuns: Stage = (situation) => {
   return undefined;
 };
 
-/** The servers start no migration beside one of any version whose node does not respond, for up to a day. */
+/** The servers start no migration beside one of any version whose node does not respond, for up to ten minutes. */
 function followAbsence(situation: Situation, { service, job: { ID } }: OneShot): Step | undefined {
-  const away = situation.job(ID).allocations.find((each) => each.ClientStatus === "unknown" && !each.NextAllocation);
+  const away = situation.job(ID).allocations.find((each) => each.ClientStatus === "unknown");
   const awayMs = situation.lastedMs(`away ${ID}`, away !== undefined);
   if (!away) return undefined;
   situation.showProgress(ID, `${service}: its node ${away.NodeName} does not respond`);
   if (awayMs <= PLACEMENT_PATIENCE_MS) return WAIT;
   const advice =
-    `See \`steppe node status ${away.NodeName}\`, and run the same command again. ` +
-    `If that machine is off, ${situation.command("stop -purge", ID)} gives the run up first`;
+    `See \`steppe node status ${away.NodeName}\`, and run the same command again ` +
+    "when it is back, or has been away for ten minutes";
   return situation.end(2, `${service} may still run, because its node does not respond. ${advice}`);
 }
 
@@ -103,6 +104,9 @@ function followRun(situation: Situation, oneShot: OneShot, { status, allocations
   if (status === "complete") return void situation.say("heading", `${service} is complete`);
   if (allocations.some(isRunning)) situation.showProgress(ID, `${service}: running`);
   for (const allocation of allocations) situation.show("events", allocation);
+  // The runs of a purged job are no longer listed, but this one may have to wait for them.
+  const event = allocations.flatMap(statesOf).at(-1)?.Events?.at(-1);
+  if (event?.Type === "Waiting for Resources") situation.showProgress(ID, `${service}: ${event.DisplayMessage}`);
   if (status === "due") {
     const failed = allocations.find((each) => !hasSucceeded(each));
     if (failed) situation.show("output", failed);

@@ -19,8 +19,11 @@ import type { Variable } from "./values.js";
 
 /** With this length, the paths of a job's variables stay within their 128 characters. */
 const JOB_ID_MAX = 63;
-/** A container outlives its agent and the link to its node, and two runs of a migration at once can damage data. */
-const WITHOUT_SECOND_COPY = { LostAfter: 86_400 * NS_PER_SECOND, Replace: false };
+/**
+ * A container outlives its agent and the link to its node, and two runs of a migration at once can damage data. If its
+ * machine is dead, no release can pass this step meanwhile, so the time only exceeds that of a usual migration.
+ */
+const WITHOUT_SECOND_COPY = { LostAfter: 600 * NS_PER_SECOND, Replace: false };
 
 export type NamedGroup = GroupInput & { Name: string };
 

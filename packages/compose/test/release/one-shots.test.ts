@@ -18,9 +18,9 @@ const MIGRATION = { service: "migrate", job: JOB, mustComplete: true, isBeforeRe
 const WANTED = { namespace: "default", translation: { name: "shop" }, options: {} };
 
 /** The decision about a migration that has had this status for longer than the command's patience. */
-function decideAfterPatience(ClientStatus: string, stage = runOnce(MIGRATION, true), wanted = WANTED) {
+function decideAfterPatience(ClientStatus: string, stage = runOnce(MIGRATION, true), wanted = WANTED, more = {}) {
   const allocation = { Name: "migrate[0]", NodeName: "node-1", JobVersion: 0, DesiredStatus: "run", ClientStatus };
-  const job = { versions: [JOB], deployments: [], evaluations: [], allocations: [allocation] };
+  const job = { versions: [JOB], deployments: [], evaluations: [], allocations: [{ ...allocation, ...more }] };
   const observed = { jobs: new Map([[JOB.ID, job]]) };
   const own = {};
   stage(new Situation(wanted, observed, { watchedMs: 0, own }, {}));
@@ -43,5 +43,11 @@ test("a changed migration does not take the place of one on a disconnected node"
   const wanted = { ...WANTED, translation: { name: "shop", oneShots } };
   const { step, lastNote } = decideAfterPatience("unknown", awaitEarlierRuns, wanted);
   expect(step).toEqual({ kind: "end", code: 2 });
-  expect(lastNote.text).toContain("`steppe job stop -purge shop-migrate` gives the run up");
+  expect(lastNote.text).toContain("when it is back, or has been away for ten minutes");
+});
+
+test("a migration says that it waits for the run of a purged job", () => {
+  const Events = [{ Type: "Waiting for Resources", DisplayMessage: "Waiting for allocation 1 to end" }];
+  const { lastNote } = decideAfterPatience("pending", undefined, WANTED, { TaskStates: { migrate: { Events } } });
+  expect(lastNote.text).toBe("migrate: Waiting for allocation 1 to end");
 });

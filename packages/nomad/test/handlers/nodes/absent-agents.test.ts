@@ -42,17 +42,28 @@ test.each([
   expect(seconds).toBeLessThanOrEqual(most);
 });
 
-test("a Compose migration gets no second copy beside one that may still run, until its job is purged", async () => {
+test.each([
+  ["is left alone", undefined],
+  ["is stopped, and run again", ""],
+  ["is purged, and run again", "?purge=true"],
+])("a Compose migration on a silent node has no second copy for ten minutes, if its job %s", async (_name, query) => {
   cluster = await BeatingCluster.start();
-  const { oneShots } = wantedOf(shop()).translation;
-  const [{ Disconnect, ReschedulePolicy }] = oneShots[0].job.TaskGroups;
+  const [{ Disconnect, ReschedulePolicy }] = wantedOf(shop()).translation.oneShots[0].job.TaskGroups;
   const job = jobOf("migrate", { Disconnect, ReschedulePolicy }, { Type: "batch" });
   const [first] = await cluster.run(job);
   cluster.quiet.add(first.NodeID);
-  await cluster.pass(120);
-  expect(cluster.allocations("migrate").map(({ ClientStatus }) => ClientStatus)).toEqual(["unknown"]);
-  await cluster.server.ask("DELETE", "/v1/job/migrate?purge=true");
-  await cluster.pass(2);
-  await cluster.register(job);
-  expect(cluster.live("migrate").filter(({ NodeID }) => NodeID !== first.NodeID)).toHaveLength(1);
+  await cluster.pass(60);
+  if (query !== undefined) {
+    await cluster.server.ask("DELETE", `/v1/job/migrate${query}`);
+    await cluster.pass(2);
+    await cluster.register(job);
+  }
+  async function mayAnotherStart(): Promise<boolean> {
+    const other = cluster.live("migrate").find(({ ID }) => ID !== first.ID);
+    return other !== undefined && !(await cluster.asNode(other.NodeID, "GET", "assignments")).json[0].AwaitedAllocation;
+  }
+  await cluster.pass(540);
+  expect(await mayAnotherStart()).toBe(false);
+  await cluster.pass(40);
+  expect(await mayAnotherStart()).toBe(true);
 });
