@@ -1,5 +1,5 @@
 // What the cluster network should hold, by the rest of the state. `Assigned` is left to `assignments.ts`.
-import { isKnownToServe } from "@steppe/scheduler";
+import { availability, isKnownToServe } from "@steppe/scheduler";
 import { groupBy } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
@@ -91,16 +91,20 @@ function allTargetsOf(view: ReadView, allocs: readonly Allocation[]): Pick<Group
 }
 
 /**
- * The instances that serve. Without any, those that run: a service may call itself before its checks pass. Without any
- * again, those on silent or disconnected nodes, where perhaps only the agent is away.
+ * The instances that serve. Without any, those whose checks have not failed, as when an update starts them again. Then
+ * all that run: a service may call itself before its checks pass. Last come those on silent or disconnected nodes,
+ * where perhaps only the agent is away.
  */
 function targetsOf(view: ReadView, allocs: readonly Allocation[]): string[] {
   const staying = allocs.filter((alloc) => isAddress(addressOf(alloc)) && !terminalStatus(alloc));
   const nodeStatus = ({ NodeID }: Allocation): string =>
     shownNodeStatus(view.get("nodes", NodeID) ?? { Status: NodeStatus.down });
+  const runs = (alloc: Allocation): boolean =>
+    alloc.ClientStatus === AllocClientStatus.running && nodeStatus(alloc) === NodeStatus.ready;
   const preferences = [
     (alloc: Allocation) => isKnownToServe(view, alloc, Infinity),
-    (alloc: Allocation) => alloc.ClientStatus === AllocClientStatus.running && nodeStatus(alloc) === NodeStatus.ready,
+    (alloc: Allocation) => runs(alloc) && availability(alloc) !== "down",
+    runs,
     (alloc: Allocation) => alloc.ClientStatus !== AllocClientStatus.pending && nodeStatus(alloc) !== NodeStatus.down,
   ];
   for (const isPreferred of preferences) {

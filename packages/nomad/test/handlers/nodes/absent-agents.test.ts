@@ -67,3 +67,13 @@ test.each([
   await cluster.pass(40);
   expect(await mayAnotherStart()).toBe(true);
 });
+
+test("a name leads to no unhealthy copy while the checks of the other one start again", async () => {
+  cluster = await BeatingCluster.start();
+  const copies = await cluster.run(jobOf("web", { ...ROUTED, Count: 2 }));
+  for (const [at, Health] of ["unknown", "unhealthy"].entries())
+    await cluster.report(copies[at], "running", { TaskStates: { t: { State: "running", Health } } });
+  await cluster.pass(1);
+  const entry = [...cluster.server.state.scan("clusterNetwork")].find(({ Kind }) => Kind === "group");
+  expect(entry.Targets).toEqual([copies[0].NetworkStatus.Address]);
+});
