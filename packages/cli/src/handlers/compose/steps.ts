@@ -17,6 +17,7 @@ import type { Invocation } from "../../invocation.js";
 import { purgeProjectJob } from "../../objects/project-removal.js";
 import { isOutage, readThroughOutage } from "../../outage.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
+import { warnOfAbsentAgents } from "./absent-agents.js";
 import { planOf } from "./observer.js";
 import { Progress } from "./progress.js";
 import type { Run } from "./run.js";
@@ -41,6 +42,7 @@ export class Steps {
   readonly #progress: Progress;
   #last: Decision | undefined;
   #response: Response = {};
+  #hasRegistered = false;
 
   constructor(
     invocation: Invocation,
@@ -56,6 +58,7 @@ export class Steps {
     let code: number | undefined;
     // Each write begins a new wait, whose first pauses are short.
     while (code === undefined) code = await wait(this.#invocation, () => this.#advance());
+    if (this.#hasRegistered) await warnOfAbsentAgents(this.#invocation);
     return code;
   }
 
@@ -91,6 +94,7 @@ export class Steps {
       case "createVolume":
         return this.source.prepare?.(step, wanted);
       case "register":
+        this.#hasRegistered = true;
         return this.#register(step);
       case "keepRecord":
         return keepFromCollection(invocation, step.jobID);

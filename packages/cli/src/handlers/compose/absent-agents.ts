@@ -1,0 +1,20 @@
+import { isUnresponsiveNode, NodeStatus } from "@steppe/structs";
+
+import type { Invocation } from "../../invocation.js";
+import { readableNodes } from "./storage.js";
+
+const NAMES_MAX = 3;
+
+/** A node that has the ingress is `disconnected`, and not `down`. The warning must not change a release's outcome. */
+export async function warnOfAbsentAgents(invocation: Invocation): Promise<void> {
+  const nodes = await readableNodes(invocation.api).catch(() => []);
+  const names = nodes
+    .filter((one) => isUnresponsiveNode(one) && one.Status !== NodeStatus.down)
+    .map(({ Name }) => Name);
+  if (names.length === 0) return;
+  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : "";
+  invocation.note(
+    `Warning: no agent responds on ${names.slice(0, NAMES_MAX).join(", ")}${more}. If such a machine is on, its ingress ` +
+      "and its containers cannot reach the copies that this release has started. Start its agent, or remove it from DNS",
+  );
+}
