@@ -22,7 +22,7 @@ interface HealthMonitorOptions {
 export class HealthMonitor {
   /** Undefined for batch work, and where the operator judges the health. */
   health: PresentHealth | undefined;
-  /** The task starts that have failed a check, and have not passed since, although the checks may have started again. */
+  /** The task starts that have failed a check, and have not passed since, even if the checks have started again. */
   failedStarts: string | undefined;
   readonly #options: HealthMonitorOptions;
   /** The task starts that have been healthy for `min_healthy_time`, and have failed no check since. */

@@ -96,7 +96,7 @@ export function withOtherServices(wanted: Wanted, observed: Observed): Wanted {
 const isDown = (job: ObservedJob, name: string): boolean =>
   !job.versions[0]?.Stop && (lacksCopies(job, name) || areFailing(copiesOf(job, name)));
 
-/** Only `-no-deps` leaves a dependency out of a selection, and it must also release a service beside one that is down. */
+/** Only `-no-deps` leaves a dependency out of a selection, and it must not wait for one that is down. */
 function withoutDependencies(group: TaskGroup, names: readonly string[]): TaskGroup {
   const kept = group.DependsOn?.filter(({ Group }) => !names.includes(Group)) ?? [];
   return kept.length === (group.DependsOn?.length ?? 0)
