@@ -192,9 +192,11 @@ test("targets are the instances that serve, else those that run, and never those
   };
   await report(first, "pending", "10.232.1.2");
   expect(targets()).toBe("");
-  await report(first, "running", "10.232.1.2", { Health: "unknown" });
+  await report(first, "running", "10.232.1.2", { Health: "unhealthy" });
   await report(second, "running", "10.232.1.3", { Health: "unhealthy" });
   expect(targets()).toBe("10.232.1.2,10.232.1.3");
+  await report(first, "running", "10.232.1.2", { Health: "unknown" });
+  expect(targets()).toBe("10.232.1.2");
   await report(second, "running", "10.232.1.3", { Health: "starting" });
   expect(targets()).toBe("10.232.1.3");
   await report(second, "running", "10.232.1.3", {
