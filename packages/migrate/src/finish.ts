@@ -1,3 +1,4 @@
+import { firstNames } from "@steppe/shared";
 import { isHeld } from "@steppe/structs";
 
 import { type Clusters, keyOf } from "./clusters.js";
@@ -8,7 +9,7 @@ import { publishHere, publishInNomad } from "./mirror-nomad.js";
 import { deleteMirrorLock, isMirrorRunning } from "./mirror.js";
 import { listJobStubs } from "./nomad-objects.js";
 import { readRecords } from "./originals.js";
-import { firstNames, type Output, printable } from "./report.js";
+import { type Output, printable } from "./report.js";
 import { isRunning, listPlaces } from "./status.js";
 import { deleteSwitches, isAnySwitchRunning } from "./switch-record.js";
 

@@ -1,4 +1,4 @@
-import { groupBy } from "@steppe/shared";
+import { firstNames, groupBy } from "@steppe/shared";
 
 /** Where a migration shows its results and its progress. */
 export interface Output {
@@ -95,7 +95,3 @@ export class Report {
 
 /** Names come from the old cluster's users, and must not control the terminal or forge a line. */
 export const printable = (text: string): string => text.replaceAll(/\p{Cc}+/gu, " ").trim();
-
-/** The first `count` names, and how many more there are. */
-export const firstNames = (names: readonly string[], count: number): string =>
-  names.slice(0, count).join(", ") + (names.length > count ? ` and ${names.length - count} more` : "");

@@ -1,4 +1,5 @@
 // What a switch finds out about a job before it changes anything. The copy's report asks the same functions.
+import { firstNames } from "@steppe/shared";
 import { connectKind, type Job, sidecarProxyOf } from "@steppe/structs";
 
 import { type ClusterApi, jobPath, keyOf, mapConcurrently } from "./clusters.js";
@@ -6,7 +7,6 @@ import { claimedVolumes, exclusiveVolumesOf, pluginsOf } from "./csi.js";
 import { type AllocationStub, childrenOf, isLive, listAllocations, placesNothing } from "./job-runs.js";
 import { isRegistered, listJobStubs, STAND_IN_JOB } from "./nomad-objects.js";
 import type { NomadFeatures } from "./nomad-version.js";
-import { firstNames } from "./report.js";
 
 const NAMES_SHOWN = 3;
 

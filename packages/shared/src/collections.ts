@@ -18,3 +18,7 @@ export function groupBy<Key, Item>(items: Iterable<Item>, keyOf: (item: Item) =>
   for (const item of items) appendTo(groups, keyOf(item), item);
   return groups;
 }
+
+/** The first `count` names, and how many more there are. */
+export const firstNames = (names: readonly string[], count: number): string =>
+  names.slice(0, count).join(", ") + (names.length > count ? ` and ${names.length - count} more` : "");

@@ -15,7 +15,7 @@ export {
   timestampNs,
 } from "./clock.js";
 export { ClockJumps, MonotonicDeadline, WALL_CLOCK_CHECK_MS } from "./clock-jumps.js";
-export { appendTo, compareTexts, groupBy, isRecord } from "./collections.js";
+export { appendTo, compareTexts, firstNames, groupBy, isRecord } from "./collections.js";
 export { formatDuration, parseDuration } from "./duration.js";
 export { inBackground, onBackgroundError } from "./error-boundary.js";
 export { defineErrors, errorMessage, isDiskFull, StatusError, SteppeError } from "./errors.js";

@@ -1,3 +1,5 @@
+import { firstNames } from "@steppe/shared";
+
 import type { Allocation } from "../objects/allocations/allocation.js";
 import type { Node } from "../objects/nodes/node.js";
 
@@ -26,8 +28,7 @@ export const waitsForEngine = ({ TaskStates }: Pick<Allocation, "TaskStates">): 
 const NODES_NAMED = 5;
 
 export function describeStoppedEngine(driver: string, nodeNames: readonly string[]): string {
-  const more = nodeNames.length > NODES_NAMED ? ` and ${nodeNames.length - NODES_NAMED} more` : "";
-  const where = `${nodeNames.slice(0, NODES_NAMED).join(", ")}${more}`;
+  const where = firstNames(nodeNames, NODES_NAMED);
   const unit = driver === "podman" ? "podman.socket" : driver;
   return `The container engine ${driver} does not respond on ${where}: start it there, as with \`systemctl start ${unit}\``;
 }

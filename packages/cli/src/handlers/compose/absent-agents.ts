@@ -1,3 +1,4 @@
+import { firstNames } from "@steppe/shared";
 import { isUnresponsiveNode, NodeStatus } from "@steppe/structs";
 
 import type { Invocation } from "../../invocation.js";
@@ -12,9 +13,8 @@ export async function warnOfAbsentAgents(invocation: Invocation): Promise<void> 
     .filter((one) => isUnresponsiveNode(one) && one.Status !== NodeStatus.down)
     .map(({ Name }) => Name);
   if (names.length === 0) return;
-  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : "";
   invocation.note(
-    `Warning: no agent responds on ${names.slice(0, NAMES_MAX).join(", ")}${more}. If such a machine is on, its ingress ` +
+    `Warning: no agent responds on ${firstNames(names, NAMES_MAX)}. If such a machine is on, its ingress ` +
       "and its containers cannot reach the copies that this release has started. Start its agent, or remove it from DNS",
   );
 }

@@ -1,4 +1,5 @@
 import type { ListResponse } from "@steppe/api";
+import { firstNames } from "@steppe/shared";
 import type { Allocation, Node } from "@steppe/structs";
 import { failedEngines } from "@steppe/structs/container-engines";
 import { stopDelayReason } from "@steppe/structs/outcomes";
@@ -70,8 +71,7 @@ function waitingForJobs(allocations: readonly Allocation[]): ReturnType<typeof w
   const [first, ...rest] = others.length > 0 ? others : allocations;
   if (first === undefined) return waitingFor("the drain to end");
   const names = [...new Set([first, ...rest].map(({ JobID }) => `"${JobID}"`))];
-  const more = names.length > JOBS_NAMED ? ` and ${names.length - JOBS_NAMED} more` : "";
-  const jobs = `${names.slice(0, JOBS_NAMED).join(", ")}${more}`;
+  const jobs = firstNames(names, JOBS_NAMED);
   return waitingFor(
     `${rest.length + 1} allocation(s) of ${jobs} to leave the node`,
     stopDelayReason(allocations) ?? jobOf(first),
