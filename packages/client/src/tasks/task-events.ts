@@ -4,6 +4,7 @@ import {
   ENGINE_WAIT_EVENT,
   DATABASE_WAIT_EVENT,
   EVICTION_EVENT,
+  RESOURCE_WAIT_EVENT,
   SHUTDOWN_DELAY_EVENT,
   type TaskEvent,
 } from "@steppe/structs";
@@ -142,7 +143,7 @@ export const startingWithoutServers = (): EventDraft => ({
 
 export const waitingForResource = (resource: string, holder: string): EventDraft => {
   const message = `Waiting for allocation ${holder} to end: it still holds ${resource}`;
-  return { Type: "Waiting for Resources", Message: message, DisplayMessage: message };
+  return { Type: RESOURCE_WAIT_EVENT, Message: message, DisplayMessage: message };
 };
 
 /** A step has failed that the task can do without for now. The runner retries it. */

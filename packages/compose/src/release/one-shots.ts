@@ -1,5 +1,5 @@
 // The services that run once for each change, such as migrations. Their finished batch jobs are the record of that.
-import { type AllocListStub, hasSucceeded, type Job, runOutcome } from "@steppe/structs";
+import { type AllocListStub, hasSucceeded, type Job, RESOURCE_WAIT_EVENT, runOutcome } from "@steppe/structs";
 
 import { REVISION_META } from "../translation/revision.js";
 import type { OneShot } from "../translation/translate.js";
@@ -106,7 +106,7 @@ function followRun(situation: Situation, oneShot: OneShot, { status, allocations
   for (const allocation of allocations) situation.show("events", allocation);
   // The runs of a purged job are no longer listed, but this one may have to wait for them.
   const event = allocations.flatMap(statesOf).at(-1)?.Events?.at(-1);
-  if (event?.Type === "Waiting for Resources") situation.showProgress(ID, `${service}: ${event.DisplayMessage}`);
+  if (event?.Type === RESOURCE_WAIT_EVENT) situation.showProgress(ID, `${service}: ${event.DisplayMessage}`);
   if (status === "due") {
     const failed = allocations.find((each) => !hasSucceeded(each));
     if (failed) situation.show("output", failed);

@@ -98,6 +98,9 @@ export const MAX_TASK_EVENTS = 10;
 /** The type of the event with which a task's `shutdown_delay` begins. */
 export const SHUTDOWN_DELAY_EVENT = "Waiting for shutdown delay";
 
+/** The event of a task whose name, port or resource another allocation still holds. */
+export const RESOURCE_WAIT_EVENT = "Waiting for Resources";
+
 /** The node withholds a task's health until it has seen the database on its data. */
 export const DATABASE_WAIT_EVENT = "Waiting for Database";
 
