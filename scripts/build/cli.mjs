@@ -27,6 +27,7 @@ const READ = {
 };
 const STARTED = [
   "@steppe/client/name-server",
+  "@steppe/client/standby",
   "@steppe/client/watchdog",
   "@steppe/hcl/parse-worker",
   "@steppe/job",

@@ -43,7 +43,7 @@ function listNewerPids() {
  * Lists the processes that belong to one of the directories: it is in their arguments, their environment or their
  * working directory. This also finds tasks, which are detached from their agent and get a clean environment.
  */
-function listProcessesOf(directories, pids) {
+export function listProcessesOf(directories, pids = listPids()) {
   return pids.flatMap((pid) => {
     try {
       // Only for UTF-8 does Node read a file of unknown size without allocating large buffers.
@@ -63,7 +63,7 @@ function listProcessesOf(directories, pids) {
 
 /** Returns how many processes it has found. */
 export function killProcessesOf(...directories) {
-  const processes = listProcessesOf(directories, listPids());
+  const processes = listProcessesOf(directories);
   for (const { pid } of processes) {
     try {
       process.kill(pid, "SIGKILL");

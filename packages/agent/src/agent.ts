@@ -209,6 +209,7 @@ function makeClient(
     devMode: configuration.devMode,
     sockaddr: renderAddressExpression,
     ...(tls && { tls: (address) => tls.optionsFor(address, { role: "server", region: configuration.region }) }),
+    ...(tls && { portableTls: () => tls.portable(configuration.region) }),
     consul: externalConsul(configuration.file),
     catalogDns: configuration.consulApi?.dns,
     overdueCertificateMs: () => overdueCertificateMs({ tls, renewal }),

@@ -43,7 +43,15 @@ export {
   nodeInstance,
   nodeProof,
 } from "./client/node-proof.js";
-export { type OutboundTls, type PeerName, type PeerTls, ResumingAgent, withoutDelay } from "./client/peer-tls.js";
+export {
+  type OutboundTls,
+  type PeerName,
+  type PeerTls,
+  peerTlsOf,
+  type PortableTls,
+  ResumingAgent,
+  withoutDelay,
+} from "./client/peer-tls.js";
 export { limitBytes, type LimitedRequest, type LimitedResponse, sendLimitedRequest } from "./client/limited-request.js";
 export { addressForProxy, proxyAgent, proxyOf } from "./client/proxy.js";
 export type { ResponseMeta, QueryValues } from "./client/query.js";

@@ -8,7 +8,7 @@ async function warningsFor(nodes: Promise<object[]>): Promise<string[]> {
   return notes;
 }
 
-test("a release names the machines that may still serve with the routes from before it", async () => {
+test("a release names the machines that it could not change", async () => {
   const nodes = [
     { Name: "well", Status: "ready" },
     { Name: "silent", Status: "ready", SilentSince: 1 },

@@ -1,4 +1,4 @@
-import type { JsonTransportOptions } from "@steppe/api";
+import type { JsonTransportOptions, PortableTls } from "@steppe/api";
 import type { Listener } from "@steppe/linux";
 import type { Clock, Logger, Random } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
@@ -30,11 +30,13 @@ export interface ClientOptions {
   httpAdvertiseAddress: string;
   /** TLS settings for connections to the servers. */
   tls?: JsonTransportOptions["tls"];
+  /** The same for another process. */
+  portableTls?: () => PortableTls;
   /** Whether this agent itself serves HTTPS. */
   tlsEnabled?: boolean;
   /** When the agent's certificate expires, if it should have been renewed by now. Heartbeats report it. */
   overdueCertificateMs?: () => number | undefined;
-  /** The agent's own ports, which no task gets. */
+  /** The agent's own ports, which no task gets. That of HTTP is the first. */
   listeners?: readonly Listener[];
   /** A server runs in the same process, so more is reserved. */
   hasServer?: boolean;

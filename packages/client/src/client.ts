@@ -35,11 +35,13 @@ import { createMonitors } from "./node/monitors.js";
 import { NodeMetadata } from "./node/node-metadata.js";
 import type { AllocationRunner } from "./runners/allocation-runner.js";
 import type { AssignmentWatch } from "./servers/assignment-watch.js";
-import { connect, type Connection } from "./servers/connection.js";
+import { connect, type Connection, type OwnNode } from "./servers/connection.js";
 import { IdentitySigner } from "./servers/identity-signer.js";
 import { imagesOfServers } from "./servers/images.js";
 import { hasIdentity, loadIdentity, type NodeIdentity } from "./servers/node-identity.js";
 import { NodeProof } from "./servers/node-proof.js";
+import { createStandby } from "./standby/access.js";
+import type { Standby } from "./standby/standby.js";
 import { removeCopiesIn } from "./state/state-file.js";
 import { isFromEarlierRelease, StateStore } from "./state/state-store.js";
 import { TaskRecords } from "./state/task-records.js";
@@ -86,6 +88,7 @@ interface Parts extends Connection, ReturnType<typeof createMonitors> {
   store: StateStore;
   records: TaskRecords;
   watchdog: NodeWatchdog;
+  standby: Standby;
   rotator: LogRotator;
   watch: AssignmentWatch;
   consul: ExternalConsul | undefined;
@@ -297,11 +300,11 @@ class NodeAgent implements Client {
     consul?.describe(node);
     const hasAllocations = (): boolean => [...this.allocations()].some((runner) => !runner.terminal);
     const own = { identity, node: () => node.row, proof, directory: clientDirectory, hasAllocations };
-    const contact = await connect(this.#options, own);
-    const { pool, registration, queue, services } = contact;
+    const contact = await this.#connect({ ...own, changeNode });
+    const { pool, registration, queue, services, standby } = contact;
     const logs = { rotator: new LogRotator({ clock, logger }), logTimes: new LogTimeRecorder({ clock, logger }) };
     const common = { ...state, clientDirectory, node: () => node.row, region, drivers, consul, clock, random, logger };
-    const given = { ...machine, tls, sockaddr, catalogDns, config, changeNode, pool, pauses: backups.pauses };
+    const given = { ...machine, tls, sockaddr, catalogDns, config, changeNode, pool, standby, pauses: backups.pauses };
     const nodeContext: NodeContext = {
       ...common,
       ...given,
@@ -332,6 +335,11 @@ class NodeAgent implements Client {
     const http = makeNodeApi({ ...nodeContext, ...shared, ...contact, ...state, metadata, proof, volumes });
     const monitors = createMonitors({ ...nodeContext, ...shared, ...state, registration, watch, dataDir });
     return { ...contact, ...state, ...logs, identity, node, consul, hooks, watch, allocations, ...http, ...monitors };
+  }
+
+  async #connect(own: OwnNode & Pick<NodeContext, "changeNode">): Promise<Connection & Pick<Parts, "standby">> {
+    const contact = await connect(this.#options, own);
+    return { ...contact, standby: createStandby({ ...this.#options, ...own, pool: contact.pool }) };
   }
 
   async #describe(
@@ -376,7 +384,7 @@ class NodeAgent implements Client {
     if (leaveTasksRunning) allocations.detachAll();
     else await allocations.stopAll();
     await Promise.all([
-      ...parts.hooks.flatMap((hook) => hook.close?.() ?? []),
+      Promise.all(parts.hooks.flatMap((hook) => hook.close?.() ?? [])).finally(() => parts.standby.close()),
       queue.drain(FINAL_FLUSH_MS),
       services.drain(FINAL_FLUSH_MS),
       parts.consul?.stop(FINAL_FLUSH_MS),

@@ -10,6 +10,7 @@ const missing = process.getuid() === 0 ? missingPrograms("unshare", "ip", "tc", 
 /** A node with the allocations `web` and `db`, which is also the router between the nodes `left` and `right`. */
 const NODE = String.raw`import { execSync } from "node:child_process";
   import { writeFileSync } from "node:fs";
+  import { FailClosed } from "./packages/client/dist/cluster-network/fail-closed.js";
   import { LinuxSetup } from "./packages/client/dist/cluster-network/node-setup.js";
   const run = (script, input) => String(execSync("set -e; " + script, { input }));
   const addresses = { web: "10.64.1.2", db: "10.64.1.3", left: "10.0.0.2", right: "10.0.0.3" };
@@ -20,7 +21,7 @@ const NODE = String.raw`import { execSync } from "node:child_process";
       "address add 10.0.0.1 dev veth@", "-n @ link set eth0 up", "-n @ address add % dev eth0",
       "-n @ route add default via 10.0.0.1 dev eth0 onlink"])
       run("ip " + command.replaceAll("@", name).replace("%", address));
-  let setup = new LinuxSetup(console, "/run/providers/remover");
+  let setup = new LinuxSetup(console, new FailClosed("/run/providers/remover"));
   const apply = (AllowedFrom, webNamespace = "web") => setup.apply({
     layout: {
       range: "10.64.0.0/16", subnet: "10.64.1.0/24", gateway: "10.64.1.1", common: {}, own: { Assigned: "10.64.1.0" },
@@ -81,7 +82,7 @@ unlessMissing(missing).describe("a node's firewall", () => {
 
   test("drops no permitted packet while a restarted agent changes the permissions", () => {
     const seen = onNode(`await apply(["*"]);
-      setup.close(); setup = new LinuxSetup(console, "/run/providers/remover");
+      setup.close(); setup = new LinuxSetup(console, new FailClosed("/run/providers/remover"));
       refuse("iptables-restore", "RETURN");
       await apply(["web"]).catch(() => show(arrives("web", "db")));`);
     expect(seen).toEqual(["true"]);
@@ -91,7 +92,7 @@ unlessMissing(missing).describe("a node's firewall", () => {
     const seen = onNode(`const tc = run("command -v tc").trim();
       await apply(["web"]);
       refuse("tc", "");
-      setup.close(); setup = new LinuxSetup(console, "/run/providers/remover");
+      setup.close(); setup = new LinuxSetup(console, new FailClosed("/run/providers/remover"));
       await apply(["web"]);
       run("timeout 60 sh -c 'while " + tc + " filter show dev vethdb egress | grep bpf; do sleep 0.1; done'");
       show(arrives("web", "db")); run("iptables -t mangle -F"); show(arrives("web", "db"));`);

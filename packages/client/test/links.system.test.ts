@@ -57,10 +57,11 @@ unlessMissing(missing).describe("an iproute2 that prints nothing for an empty li
 unlessMissing(missing ?? missingPrograms("tc", "iptables", "dpkg")).describe("a node's setup", () => {
   test("filters an interface that has replaced another, restores routing rules, and notices the loss of each table", () => {
     const program = `import { execSync } from "node:child_process";
+      import { FailClosed } from "./packages/client/dist/cluster-network/fail-closed.js";
       import { LinuxSetup } from "./packages/client/dist/cluster-network/node-setup.js";
       const layout = { range: "10.64.0.0/16", subnet: "10.64.1.0/24", gateway: "10.64.1.1" };
       Object.assign(layout, { common: {}, own: { Assigned: "10.64.1.0" }, peers: [], namespaces: new Map(), groups: new Map() });
-      const [setup, underlay] = [new LinuxSetup(console, "/dev/null/unwritable"), { device: "lo", address: "127.0.0.1" }];
+      const [setup, underlay] = [new LinuxSetup(console, new FailClosed("/dev/null/unwritable")), { device: "lo", address: "127.0.0.1" }];
       const apply = () => setup.apply({ layout, underlay, members: [], connected: [] });
       execSync("ip link set lo up");
       for (const name of ["veth1", "veth2"]) {
@@ -103,12 +104,13 @@ unlessMissing(missing ?? missingPrograms("tc", "iptables")).describe("the period
   function onNode(steps: string): string {
     const program = `import { execSync } from "node:child_process";
       import { subscribe } from "node:diagnostics_channel";
+      import { FailClosed } from "./packages/client/dist/cluster-network/fail-closed.js";
       import { LinuxSetup } from "./packages/client/dist/cluster-network/node-setup.js";
       const run = (script) => String(execSync(script));
       const peers = [{ Assigned: "10.64.2.0", HostIP: "10.0.0.2" }];
       const layout = { range: "10.64.0.0/16", subnet: "10.64.1.0/24", gateway: "10.64.1.1", peers };
       Object.assign(layout, { common: {}, own: { Assigned: "10.64.1.0" }, namespaces: new Map(), groups: new Map() });
-      const [setup, underlay] = [new LinuxSetup(console, "/dev/null/unwritable"), { device: "lo", address: "127.0.0.1" }];
+      const [setup, underlay] = [new LinuxSetup(console, new FailClosed("/dev/null/unwritable")), { device: "lo", address: "127.0.0.1" }];
       const children = [];
       subscribe("child_process", (event) => children.push(event.process));
       async function repair() {

@@ -18,11 +18,11 @@ const PARSE_NOTHING = `
   client/src/disk/disk-reserve.ts
   client/src/hooks/artifacts/repository.ts
   client/src/hooks/gpus/hook.ts
-  client/src/hooks/https/dead-instances.ts
   client/src/hooks/https/resolver-process.ts
   client/src/hooks/mesh/transparent-proxy.ts
   client/src/hooks/network/name-server.ts
   client/src/hooks/services/check-probes.ts
+  client/src/https/dead-instances.ts
   client/src/name-server/detached-process.ts
   client/src/name-server/sockets.ts
   client/src/network/namespace-connection.ts
@@ -31,6 +31,7 @@ const PARSE_NOTHING = `
   client/src/network/run-program.ts
   client/src/runners/change-mode.ts
   client/src/runners/task-stop.ts
+  client/src/standby/standby.ts
   client/src/tasks/exec-in-task.ts
   controller/src/host-agent/process-runner.ts
   drivers/src/process/launch.ts

@@ -1,7 +1,13 @@
 import type { ClientRequest } from "node:http";
 import { Agent, type RequestOptions } from "node:https";
 import type { Duplex } from "node:stream";
-import type { PeerCertificate, SecureContext } from "node:tls";
+import {
+  checkServerIdentity,
+  createSecureContext,
+  type PeerCertificate,
+  type SecureContext,
+  type SecureContextOptions,
+} from "node:tls";
 
 /** TLS options for one connection to another agent: the current certificates, and the check of the peer's name. */
 export interface PeerTls {
@@ -9,6 +15,19 @@ export interface PeerTls {
   readonly servername: string;
   readonly checkServerIdentity: (host: string, certificate: PeerCertificate) => Error | undefined;
 }
+
+/** The TLS options for connections to a region's servers, as JSON. It includes the agent's private key. */
+export interface PortableTls {
+  readonly options: SecureContextOptions;
+  readonly servername: string;
+  readonly verifiesName: boolean;
+}
+
+export const peerTlsOf = ({ options, servername, verifiesName }: PortableTls): PeerTls => ({
+  secureContext: createSecureContext(options),
+  servername,
+  checkServerIdentity: (_, certificate) => (verifiesName ? checkServerIdentity(servername, certificate) : undefined),
+});
 
 /** The expected peer: a server of the region, or any agent of it (a node agent may be a server too). */
 export interface PeerName {

@@ -9,7 +9,7 @@ const MODE: typeof CLUSTER_MODE = "cluster";
 const PORT: typeof VXLAN_PORT = 4649;
 const ATTRIBUTES: Omit<
   typeof NETWORK_ATTRIBUTES,
-  "formerAddress" | "loopback" | "lostAddresses" | "nameServerFailure"
+  "formerAddress" | "loopback" | "lostAddresses" | "nameServerFailure" | "standbyFailure"
 > = {
   address: "unique.steppe.cluster_network.address",
   subnet: "unique.steppe.cluster_network.subnet",

@@ -30,6 +30,8 @@ export interface ClusterNetworkOptions extends NodeCallOptions {
   readonly onFirewallReload?: () => void;
   /** See `FirewallWatch.prepareChange`. */
   readonly prepareFirewall?: (isExempt: () => Promise<boolean>) => Promise<void> | undefined;
+  /** Resolves when no other process sets the network up. If one has, it first calls `continueFrom`. */
+  readonly recallStandby?: () => Promise<void>;
   /** What an earlier agent has saved. */
   readonly stored: ClusterNetworkState | undefined;
   readonly save: (state: ClusterNetworkState) => Promise<void>;
@@ -133,6 +135,14 @@ export class ClusterNetwork {
         () => inBackground(this.#checkRules()),
         BACKGROUND,
       );
+  }
+
+  /** Call this when the standby has set the network up. Its entries are newer than this agent's. */
+  continueFrom(entries: readonly NetworkEntry[] | undefined): void {
+    if (!this.#layout) return;
+    this.#setup.distrust();
+    this.#watch.readAgain();
+    inBackground(entries ? this.#adopt(entries) : this.#sync());
   }
 
   /** The network is closed without its rules, so they must return before callers give up. */
@@ -287,6 +297,7 @@ export class ClusterNetwork {
       await Promise.resolve();
       // A repair waits for the end of a reload. One that has left the rules alone must not delay a failover.
       await this.#options.prepareFirewall?.(async () => this.#isClosed || (await this.#setup.hasRules?.()) === true);
+      await this.#options.recallStandby?.();
       this.#nextSync = undefined;
       if (this.#isClosed) return;
       const failure = await this.#apply().then(() => "", errorMessage);

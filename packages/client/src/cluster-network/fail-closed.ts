@@ -70,6 +70,7 @@ export class FailClosed {
   /** The devices that are known to be closed. An allocation's gets a new, random name whenever it is created. */
   readonly #closed = new Set<string>();
 
+  /** `removerFile` is a path among the secret providers: see `filter-remover.ts`. */
   constructor(removerFile: string) {
     this.#remover = new FilterRemover(removerFile);
   }

@@ -8,7 +8,7 @@ import { type GroupEntry, rangeContains } from "@steppe/structs";
 import { type Chains, hasJumps, type OwnedTables, syncChains, updateChains } from "../network/owned-chains.js";
 import { findDeadTargets } from "./dead-targets.js";
 import { DeviceGroups } from "./device-groups.js";
-import { FailClosed, hasFirewallRules } from "./fail-closed.js";
+import { type FailClosed, hasFirewallRules } from "./fail-closed.js";
 import {
   CHAIN_PREFIX,
   type FirewallInput,
@@ -60,10 +60,12 @@ export interface NetworkSetup {
   writeNames(file: string, names: ReadonlyMap<string, string>): Promise<void>;
 }
 
+type Filters = Pick<FailClosed, keyof FailClosed>;
+
 export class LinuxSetup implements NetworkSetup {
   mtu = 0;
   overlap: string | undefined;
-  readonly #failClosed: FailClosed;
+  readonly #failClosed: Filters;
   readonly #groups = new DeviceGroups();
   readonly #logger: Logger;
   /** Those of the rules that were last written. */
@@ -84,9 +86,8 @@ export class LinuxSetup implements NetworkSetup {
   /** The address for `hasFirewallRules`. Undefined while it changes, and until a probe has found the rules. */
   #probe: string | undefined;
 
-  /** `removerFile` is a path among the secret providers: see `filter-remover.ts`. */
-  constructor(logger: Logger, removerFile: string) {
-    this.#failClosed = new FailClosed(removerFile);
+  constructor(logger: Logger, failClosed: Filters) {
+    this.#failClosed = failClosed;
     this.#logger = logger;
   }
 

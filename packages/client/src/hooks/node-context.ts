@@ -10,6 +10,7 @@ import type { FirewallWatch } from "../network/firewall-watch.js";
 import type { NodeNetworks } from "../network/node-networks.js";
 import type { IdentitySigner } from "../servers/identity-signer.js";
 import type { ServerPool } from "../servers/server-pool.js";
+import type { Standby } from "../standby/standby.js";
 import type { StateStore } from "../state/state-store.js";
 import type { HookProvider } from "./hook.js";
 
@@ -31,6 +32,8 @@ export interface NodeContext {
   readonly memory: MemoryDirectories;
   readonly store: StateStore;
   readonly pool: ServerPool;
+  /** Keeps the node's routes up to date while the agent is away. */
+  readonly standby: Standby;
   /** TLS settings for connections to the servers. */
   readonly tls: JsonTransportOptions["tls"] | undefined;
   /** The node's own token for Consul's API on the servers. */

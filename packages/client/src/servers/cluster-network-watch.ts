@@ -45,6 +45,12 @@ export class ClusterNetworkWatch {
     this.#loop ??= this.#run();
   }
 
+  /** Drops a response that is on its way, and may be old. The next one is complete. */
+  readAgain(): void {
+    this.#index = 0;
+    this.#query.abort();
+  }
+
   async stop(): Promise<void> {
     this.#stop.abort();
     this.#query.abort();

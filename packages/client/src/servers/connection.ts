@@ -39,7 +39,7 @@ interface ConnectionSettings {
   readonly logger: Logger;
 }
 
-interface OwnNode {
+export interface OwnNode {
   readonly identity: NodeIdentity;
   readonly node: () => Node;
   readonly proof: NodeProof;

@@ -222,7 +222,8 @@ export function certificateProblems(reports: ReadonlyMap<string, Received>, isMa
 
 /** `nodes` are those that respond: that the others cannot be reached is no news. */
 export function networkProblems(nodes: readonly Node[]): Finding[] {
-  const { address, lostAddresses, missing, nameServerFailure, subnet, unreachable } = NETWORK_ATTRIBUTES;
+  const { address, lostAddresses, missing, nameServerFailure, standbyFailure, subnet, unreachable } =
+    NETWORK_ATTRIBUTES;
   const members = nodes.filter(({ Attributes }) => Attributes[address]);
   const isInUse = members.some(({ Attributes }) => Attributes[subnet]);
   const found = nodes.flatMap(({ ID, Name, Attributes }): Finding[] => {
@@ -241,6 +242,12 @@ export function networkProblems(nodes: readonly Node[]): Finding[] {
     found.push(
       finding("network", `${Name}/steppe-names`, { Severity: "critical", Summary, Detail, Command: agentLog(Name) }),
     );
+  }
+  for (const { Name, Attributes } of nodes) {
+    const Detail = Attributes[standbyFailure];
+    if (Detail === undefined) continue;
+    const parts = { Summary: `The standby of the agent on ${Name} does not run`, Detail, Command: agentLog(Name) };
+    found.push(finding("network", `${Name}/steppe-standby`, { Severity: "warning", ...parts }));
   }
   for (const { ID, Name, Attributes } of nodes) {
     if (!Attributes[lostAddresses]) continue;

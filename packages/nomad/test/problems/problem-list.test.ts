@@ -265,6 +265,12 @@ test("a name server that a node cannot start is a problem", async () => {
   expect(await site.summaries()).toEqual(["critical: The name server of the containers on node-b does not work"]);
 });
 
+test("so is a standby that a node cannot start", async () => {
+  const { server } = (await start()).cluster;
+  await addWorker(server, uuid("b"), { Attributes: { [NETWORK_ATTRIBUTES.standbyFailure]: "exit code 1" } });
+  expect(await site.summaries()).toEqual(["warning: The standby of the agent on node-b does not run"]);
+});
+
 test("a team sees its own jobs, and only a management token sets up alerts", async () => {
   const { cluster, receiver } = await start({ acl: true });
   const { server } = cluster;

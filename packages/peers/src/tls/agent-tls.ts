@@ -11,7 +11,7 @@ import {
   TLSSocket,
 } from "node:tls";
 
-import { type OutboundTls, type PeerName, type PeerTls, splitAddress } from "@steppe/api";
+import { type OutboundTls, type PeerName, type PeerTls, type PortableTls, splitAddress } from "@steppe/api";
 
 import { leadsToRoot, parseCertificates, peerChain } from "./chain.js";
 import { tlsErrors } from "./errors.js";
@@ -205,6 +205,12 @@ export class AgentTls implements OutboundTls {
     const { http, rpc } = this.#settings;
     if (!(port === this.#options.rpcPort ? rpc : http)) return undefined;
     return this.#peerTls(peer);
+  }
+
+  /** For a process of the agent that calls the servers of its own region. */
+  portable(region: string): PortableTls {
+    const verifiesName = this.#settings.verifyServerHostname;
+    return { options: this.#material.options, servername: serverName("server", region), verifiesName };
   }
 
   /** Reads the files. A server whose certificate lacks the name that its peers verify fails here, at startup. */

@@ -23,6 +23,8 @@ export const NETWORK_ATTRIBUTES = {
   unreachable: "unique.steppe.cluster_network.unreachable",
   /** Why the name server of the node's containers does not work. Absent while it does. */
   nameServerFailure: "unique.steppe.cluster_network.name_server_failure",
+  /** Why the agent's standby does not run. Absent while it does, or is not needed. */
+  standbyFailure: "unique.steppe.standby_failure",
   /** Why the node takes no allocations in the cluster network. It is part of the class, so that a change unblocks. */
   missing: "steppe.cluster_network.missing",
   /** "true" if the node has the built-in `LOOPBACK_NETWORK`. */

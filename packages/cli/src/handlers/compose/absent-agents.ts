@@ -14,7 +14,7 @@ export async function warnOfAbsentAgents(invocation: Invocation): Promise<void> 
     .map(({ Name }) => Name);
   if (names.length === 0) return;
   invocation.note(
-    `Warning: no agent responds on ${firstNames(names, NAMES_MAX)}. If such a machine is on, its ingress ` +
-      "and its containers cannot reach the copies that this release has started. Start its agent, or remove it from DNS",
+    `Warning: no agent responds on ${firstNames(names, NAMES_MAX)}. If such a machine is on, its old copies ` +
+      "still run, and its ingress gets no new domain or path. Start its agent, or remove it from DNS",
   );
 }

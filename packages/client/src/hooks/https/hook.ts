@@ -16,16 +16,17 @@ import {
   PUBLIC_ADDRESSES_ATTRIBUTE,
 } from "@steppe/structs";
 
+import { DeadInstances } from "../../https/dead-instances.js";
+import { IngressQueries } from "../../https/ingress-queries.js";
+import { certifiedDomains, configuredRoutes, FILES, routeSetsOf, servedFiles } from "../../https/proxy-files.js";
+import type { ProxyOrders } from "../../standby/messages.js";
 import type { RecordPart } from "../../state/task-records.js";
-import { type Dependency, WatchedQueries } from "../../servers/watched-queries.js";
 import * as events from "../../tasks/task-events.js";
 import { type Gauge, type HookProvider, NotReady, type StopReason, type TaskContext, type TaskHook } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
 import { caddyConfiguration, type Layout } from "./caddy-configuration.js";
-import { closeConnectionsTo, findDeadInstances } from "./dead-instances.js";
 import { Handover } from "./handover.js";
 import { PortSwitch } from "./port-switch.js";
-import { certifiedDomains, configuredRoutes, FILES, routeSetsOf, servedFiles } from "./proxy-files.js";
 import { listensOn } from "./proxy-listeners.js";
 import { readProxyMetrics } from "./proxy-metrics.js";
 import { ResolverProcess } from "./resolver-process.js";
@@ -38,7 +39,7 @@ const SWITCH_RETRY_MS = 500;
 const POSTPONED_RETRY_MS = 10_000;
 const PROBE_INTERVAL_MS = 1000;
 
-/** Keeps the files of the ingress job's proxy up to date. Without the agent or the servers, it serves the last ones. */
+/** Keeps the files of the ingress job's proxy up to date. Without the servers, it serves the last ones. */
 export function httpsHook(node: NodeContext): HookProvider {
   const active = new Set<HttpsHook>();
   const blocked = new Set<string>();
@@ -74,6 +75,13 @@ interface Given extends Layout, Pick<IngressCertificates, "LoopbackCertificate" 
   readonly former?: Required<Pick<Layout, "routes" | "routeSets" | "addresses">>;
 }
 
+/** What the configuration and the one before it name. */
+function routesOfBoth(given: Given): Pick<ProxyOrders, "configured" | "routeSets"> {
+  const both = [given.former ?? given, given];
+  const configured = [...new Set(both.flatMap((one) => one.routes))];
+  return { configured, routeSets: both.flatMap((one) => one.routeSets ?? []) };
+}
+
 class HttpsHook implements TaskHook {
   readonly name = "https";
   readonly needsDirectory = true;
@@ -81,20 +89,21 @@ class HttpsHook implements TaskHook {
   readonly variables = { GOGC: "400" };
   readonly #node: NodeContext;
   readonly #context: TaskContext;
-  readonly #queries: WatchedQueries;
+  readonly #queries: IngressQueries;
   readonly #given: RecordPart<Given>;
   readonly #resolver: ResolverProcess;
   /** The node's hooks that have a proxy. */
   readonly #active: Set<HttpsHook>;
   readonly #handover: Handover;
   readonly #ports: PortSwitch;
+  readonly #endHandovers: () => void;
   #isPrepared = false;
   /** The proxy is about to exit, and gets no new configuration. */
   #isExiting = false;
   /** Set while the record has a configuration that the running proxy has not been given. By the monotonic clock. */
   #reloadAtMs: number | undefined;
   #routes: IngressRoutes = { Routes: [] };
-  #dead: ReadonlySet<string> = new Set();
+  readonly #dead = new DeadInstances();
   /** The contents that this agent has written, by path. */
   readonly #written = new Map<string, string>();
   #configuration: { readonly of: Given; readonly text: string; readonly sinceMs: number } | undefined;
@@ -111,14 +120,14 @@ class HttpsHook implements TaskHook {
       logger.warn("https: the proxy's resolver has exited, and is started again", { reason });
       context.ensureAgain(this, RESOLVER_RESTART_MS);
     });
-    this.#queries = new WatchedQueries({
-      // Without a token the pool proves the node's identity.
-      pool: { request: ({ token: _, ...query }) => pool.request(query) },
-      token: () => "",
-      onChange: () => context.ensureAgain(this),
-      clock,
-      random,
-      logger,
+    const onChange = (): void => context.ensureAgain(this);
+    this.#queries = new IngressQueries({ pool, nodeId: context.node.ID, onChange, clock, random, logger });
+    this.#endHandovers = node.standby.onHandover(() => {
+      // The standby has written newer routes than this agent has read.
+      this.#queries.stop();
+      for (const file of this.#written.keys())
+        if (file === FILES.health || file.startsWith(FILES.route(""))) this.#written.delete(file);
+      onChange();
     });
   }
 
@@ -126,15 +135,14 @@ class HttpsHook implements TaskHook {
     this.#active.add(this);
     this.#resolver.ensure();
     await this.#preparePorts();
-    // A follower holds a consistent query itself, so the routes do not wait on a connection to a dead leader.
-    const dependencies = [this.#dependency("routes", "?consistent"), this.#dependency("certificates")];
-    const [routes, certificates] = dependencies.map((one) => this.#queries.read(one).value);
-    if (routes && certificates) return this.#update(routes as IngressRoutes, certificates as IngressCertificates);
+    await this.#orderStandby();
+    // An earlier agent's standby goes on until this agent can do its work.
+    if (this.#queries.routes()) await this.#node.standby.recall();
+    const [routes, certificates] = [this.#queries.routes(), this.#queries.certificates()];
+    if (routes && certificates) return this.#update(routes, certificates);
     // The files of an earlier agent are still there, also for a restart of the task.
     if (this.#context.running || existsSync(path.join(this.#directory, INGRESS_CONFIGURATION_FILE))) return;
-    const isMissing = dependencies.some((one) => this.#queries.read(one).known && !this.#queries.read(one).value);
-    const failure = dependencies.map((one) => this.#queries.failureOf(one)).find(Boolean);
-    const reason = isMissing ? "run `steppe setup ingress`" : failure;
+    const reason = this.#queries.obstacle();
     throw new NotReady(reason === undefined ? undefined : events.hookFailure(this.name, reason));
   }
 
@@ -154,6 +162,8 @@ class HttpsHook implements TaskHook {
   async stop(reason: StopReason): Promise<void> {
     this.#active.delete(this);
     this.#queries.stop();
+    this.#endHandovers();
+    if (reason === "finished") this.#node.standby.order(this.#directory, undefined);
     // On a machine that shuts down, callers must not wait for a proxy either.
     const hasEnded = reason === "finished" || (this.#isExiting && !this.#context.running);
     if (hasEnded && this.#active.size === 0 && !this.#handover.hasSuccessor) await this.#ports.remove();
@@ -168,16 +178,24 @@ class HttpsHook implements TaskHook {
     return await readProxyMetrics(given, namespaces).catch(() => []);
   }
 
-  #dependency(part: string, query = ""): Dependency {
-    return { label: `the ${part} of the ingress`, path: `/v1/node/${this.#context.node.ID}/ingress/${part}${query}` };
-  }
-
   get #directory(): string {
     return path.join(this.#context.directories.secrets, path.basename(INGRESS_DIRECTORY));
   }
 
   get #addresses(): readonly string[] {
     return this.#given.value?.addresses ?? [];
+  }
+
+  /** No other user can reach the secrets directory of a container, whose own user only the image knows. */
+  get #mode(): number {
+    return this.#context.isolated ? 0o644 : 0o600;
+  }
+
+  async #orderStandby(): Promise<void> {
+    const [{ root }, owner, given] = [this.#context.directory, await this.#context.owner(), this.#given.value];
+    if (!given?.routes) return;
+    const files = { root, directory: this.#directory, mode: this.#mode, owner };
+    this.#node.standby.order(this.#directory, { kind: "proxy", ...files, ...routesOfBoth(given) });
   }
 
   async #preparePorts(): Promise<void> {
@@ -194,13 +212,10 @@ class HttpsHook implements TaskHook {
 
   async #update(routes: IngressRoutes, certificates: IngressCertificates): Promise<void> {
     this.#routes = routes;
-    await this.#write(routes, certificates);
-    const known = this.#dead;
-    if (!routes.Silent?.length && known.size === 0) return;
-    this.#dead = await findDeadInstances(routes, known);
-    await this.#write(routes, certificates);
-    this.#context.ensureAgain(this, PROBE_INTERVAL_MS);
-    if (this.#context.running) await closeConnectionsTo([...this.#dead].filter((address) => !known.has(address)));
+    const write = (): Promise<void> => this.#write(routes, certificates);
+    await write();
+    if (await this.#dead.probe(routes, write, this.#context.running))
+      this.#context.ensureAgain(this, PROBE_INTERVAL_MS);
   }
 
   async #write(routes: IngressRoutes, certificates: IngressCertificates): Promise<void> {
@@ -211,15 +226,14 @@ class HttpsHook implements TaskHook {
       before?.former?.addresses.length === 0 &&
       !(await listensOn(this.#addresses));
     const given = await this.#record(routes, certificates);
-    const both = [given.former ?? given, given];
-    const [configured, routeSets] = [both.flatMap((one) => one.routes), both.flatMap((one) => one.routeSets ?? [])];
-    const files = servedFiles(routes, certificates, [...new Set(configured)], this.#dead, routeSets);
+    const { configured, routeSets } = routesOfBoth(given);
+    const files = servedFiles(routes, certificates, configured, this.#dead.addresses, routeSets);
     // Caddy does not start if a file of its configuration is missing.
     for (const file of (given.certified ?? []).map(FILES.certificate))
       if (!files.has(file)) files.set(file, given.LoopbackCertificate + given.LoopbackKey);
     files.set(INGRESS_LOOPBACK_FILE, given.LoopbackCertificate).set(FILES.loopbackKey, given.LoopbackKey);
     const prepare = async (): Promise<void> => {
-      if (given !== before) await this.#context.saveRecord();
+      if (given !== before) await this.#context.saveRecord().then(() => this.#orderStandby());
       await this.#writeFiles(files);
     };
     // New connections may wait from the start of a switch, so all slow steps come before it.
@@ -249,9 +263,7 @@ class HttpsHook implements TaskHook {
     const [{ root }, owner] = [this.#context.directory, await this.#context.owner()];
     for (const [file, content] of files) {
       if (this.#written.get(file) === content) continue;
-      // No other user can reach the secrets directory of a container, whose own user only the image knows.
-      const mode = this.#context.isolated ? 0o644 : 0o600;
-      await writeTaskFile({ root, path: path.join(this.#directory, file), content, mode, owner });
+      await writeTaskFile({ root, path: path.join(this.#directory, file), content, mode: this.#mode, owner });
       this.#written.set(file, content);
     }
   }

@@ -8,7 +8,7 @@ import { findPackageFile } from "@steppe/shared/package-file";
 import { INGRESS_DIRECTORY } from "@steppe/structs";
 
 import { startDetached, watchHeartbeats } from "../../name-server/detached-process.js";
-import { FILES } from "./proxy-files.js";
+import { FILES } from "../../https/proxy-files.js";
 import { RESOLVER_SOCKET } from "./reverse-proxy.js";
 
 const MISSED_HEARTBEATS_MAX = { starting: 60, running: 4 };

@@ -9,6 +9,7 @@ import { AllocDesiredStatus } from "@steppe/structs";
 
 import { ClusterNetwork, type ClusterNetworkState } from "../../cluster-network/cluster-network.js";
 import { CLUSTER_PLUGINS, type Lease } from "../../cluster-network/cni-list.js";
+import type { FailClosed } from "../../cluster-network/fail-closed.js";
 import type { Layout } from "../../cluster-network/layout.js";
 import { type MemberRequest, memberRequest } from "../../cluster-network/members.js";
 import { namesFor, namesVersion } from "../../cluster-network/names.js";
@@ -21,18 +22,38 @@ import * as events from "../../tasks/task-events.js";
 import { type AllocationContext, type HookChange, NotReady } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
 
-/** Also remembers the layout that the node was last set up for, from which the name server gets its names. */
+/** Also tells the processes that outlive the agent what the node is set up for: the name server and the standby. */
 export class NamedSetup extends LinuxSetup {
   onNewNames: (() => void) | undefined;
+  readonly #standby: NodeContext["standby"];
+  readonly #filters: FailClosed;
   #layout: Layout | undefined;
   #version = "";
 
-  override apply(wanted: WantedSetup): Promise<void> {
+  constructor({ logger, standby }: Pick<NodeContext, "logger" | "standby">, filters: FailClosed) {
+    super(logger, filters);
+    this.#standby = standby;
+    this.#filters = filters;
+  }
+
+  override async apply(wanted: WantedSetup): Promise<void> {
     const before = this.#version;
     if (wanted.layout !== this.#layout) this.#version = namesVersion(wanted.layout);
     this.#layout = wanted.layout;
     if (this.#version !== before) this.onNewNames?.();
-    return super.apply(wanted);
+    // The agent can die in between. The filters are known only afterwards.
+    this.#orderStandby(wanted);
+    await super.apply(wanted).finally(() => this.#orderStandby(wanted));
+  }
+
+  override remove(): Promise<void> {
+    this.#standby.order("network", undefined);
+    return super.remove();
+  }
+
+  #orderStandby({ layout, ...own }: WantedSetup): void {
+    const orders = { kind: "network", ...own, subnet: layout.subnet, usesRoute: this.#filters.usesRoute } as const;
+    this.#standby.order("network", own.members.length > 0 ? orders : undefined);
   }
 
   namesFor(caller: Parameters<typeof namesFor>[1]): Map<string, string> | undefined {
@@ -56,10 +77,13 @@ export async function openClusterNetwork(node: NodeContext, setup: NamedSetup): 
     probes: new PeerProbes(),
     onFirewallReload: () => node.firewall()?.check(),
     prepareFirewall: (isExempt: () => Promise<boolean>) => node.firewall()?.prepareChange(isExempt),
+    recallStandby: () => node.standby.recall(),
     stored,
     save: (state: object) => writeState(stateFile, state),
   };
-  return new ClusterNetwork({ ...own, nodeId: node.node().ID, pool, clock, random, logger });
+  const network = new ClusterNetwork({ ...own, nodeId: node.node().ID, pool, clock, random, logger });
+  node.standby.onHandover(({ entries }) => network.continueFrom(entries));
+  return network;
 }
 
 async function underlayFinder({ config, networks, node }: NodeContext): Promise<() => Underlay | string> {

@@ -4,6 +4,7 @@ import { errorMessage, inBackground } from "@steppe/shared";
 import { clusterNetworkOf } from "@steppe/structs";
 
 import type { ClusterNetwork } from "../../cluster-network/cluster-network.js";
+import { FailClosed } from "../../cluster-network/fail-closed.js";
 import { FILTER_REMOVER } from "../../fingerprint/secret-providers.js";
 import { NAME_SERVER_ADDRESS } from "../../name-server/messages.js";
 import { type AddressOwners, BridgeAddresses } from "../../network/bridge-addresses.js";
@@ -34,7 +35,7 @@ const NETWORK_LOST: TaskChange = {
  */
 export async function networkHook(node: NodeContext): Promise<HookProvider[]> {
   await reclaimAgentPorts(node);
-  const setup = new NamedSetup(node.logger, path.join(node.providersDirectory, FILTER_REMOVER));
+  const setup = new NamedSetup(node, new FailClosed(path.join(node.providersDirectory, FILTER_REMOVER)));
   const names = new NameServer(node, setup);
   const cluster = await openClusterNetwork(node, setup);
   const hostNames = new HostNames(node.clientDirectory);

@@ -6,6 +6,7 @@ import { BACKGROUND, Backoff, errorMessage, inBackground, KeyedMutex, Semaphore,
 import { type Allocation, type AssignedConfinement, clusterNetworkOf, NETWORK_ATTRIBUTES } from "@steppe/structs";
 
 import { errors } from "../../errors/index.js";
+import { reportFailure } from "../../fingerprint/failure-attribute.js";
 import { NameServerConnection } from "../../name-server/connection.js";
 import { NAME_SERVER_ADDRESS, NAME_SERVER_PORT } from "../../name-server/messages.js";
 import { runProgram } from "../../network/run-program.js";
@@ -16,7 +17,6 @@ import { forwardersOf } from "./resolver.js";
 
 const SOCKET_DIRECTORY = "/run/steppe-names";
 const RETRY = { minMs: 200, maxMs: 30_000 };
-const FAILURE_LENGTH_MAX = 300;
 /** A network that is being removed or rebuilt fails fewer attempts than this. */
 const FAILURES_TO_REPORT = 4;
 
@@ -107,15 +107,9 @@ export class NameServer {
     }
   }
 
-  /** The servers' list of problems reads the attribute. It keeps the first reason, because each change is a write. */
   #report(): void {
     const failed = [...this.#members.values()].find(({ failures }) => failures && failures.count >= FAILURES_TO_REPORT);
-    const row = this.node.node();
-    const key = NETWORK_ATTRIBUTES.nameServerFailure;
-    if ((failed !== undefined) === key in row.Attributes) return;
-    const attributes = Object.entries(row.Attributes).filter(([name]) => name !== key);
-    if (failed?.failures) attributes.push([key, failed.failures.reason.slice(0, FAILURE_LENGTH_MAX)]);
-    this.node.changeNode({ ...row, Attributes: Object.fromEntries(attributes) });
+    reportFailure(this.node, NETWORK_ATTRIBUTES.nameServerFailure, failed?.failures?.reason);
   }
 
   async #serve(id: string): Promise<void> {

@@ -17,9 +17,9 @@ import { missingPrograms, missingRoot, unlessMissing } from "../../../../../test
 import { until } from "../../../../../test/support/until.js";
 import { generateIngressKeys } from "../../../../access/src/https/acme-keys.js";
 import { caddyConfiguration } from "../../../src/hooks/https/caddy-configuration.js";
-import { closeConnectionsTo, findDeadInstances } from "../../../src/hooks/https/dead-instances.js";
+import { closeConnectionsTo, findDeadInstances } from "../../../src/https/dead-instances.js";
 import { PortSwitch } from "../../../src/hooks/https/port-switch.js";
-import { configuredRoutes, routeSetsOf, servedFiles } from "../../../src/hooks/https/proxy-files.js";
+import { configuredRoutes, routeSetsOf, servedFiles } from "../../../src/https/proxy-files.js";
 import { readProxyMetrics } from "../../../src/hooks/https/proxy-metrics.js";
 import { ResolverProcess } from "../../../src/hooks/https/resolver-process.js";
 import { removeTemporaryDirectories, temporaryDirectory } from "../../fixtures.js";

@@ -28,7 +28,8 @@ unlessMissing(missingRoot ?? missingPrograms("iptables")).test(
       return Promise.resolve({ index: 1, data });
     };
     const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + skippedMs };
-    const provider = httpsHook({ pool: { request }, clock, random: { next: () => 0 }, logger: console });
+    const standby = { onHandover: () => () => undefined, order: () => undefined, recall: () => Promise.resolve() };
+    const provider = httpsHook({ pool: { request }, standby, clock, random: { next: () => 0 }, logger: console });
     const record = { value: { password: "old", ...LOOPBACK }, set: (value) => (record.value = value) };
     const allocation = { Namespace: INGRESS_JOB.Namespace, JobID: INGRESS_JOB.ID };
     const hook = provider.forAllocation({ allocation, localAllocations: () => [] }).forTask({

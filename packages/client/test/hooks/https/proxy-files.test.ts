@@ -1,6 +1,6 @@
 import { expect, test } from "@jest/globals";
 
-import { configuredRoutes, FILES, servedFiles } from "../../../src/hooks/https/proxy-files.js";
+import { configuredRoutes, FILES, servedFiles } from "../../../src/https/proxy-files.js";
 
 const instances = (count: number) => Array.from({ length: count }, (_, at) => ({ Address: "10.0.0.1", Port: at + 1 }));
 const route = (Domain: string, Instances = instances(1)) => ({ Domain, Instances });

@@ -77,18 +77,14 @@ export function routeSetsOf(routes: IngressRoutes): string[][] {
 /** A set's name in DNS. It follows from the members, so that it has one meaning on both sides of a reload. */
 export const routeSetName = (set: readonly string[]): string => `_${hashOf(set.join(" "))}.set`;
 
-/** The files that are read while the proxy serves, by path. `dead` are the addresses that get no requests. */
-export function servedFiles(
+/** The files that follow from the routes alone, by path. `dead` are the addresses that get no requests. */
+export function routeFiles(
   routes: IngressRoutes,
-  { Thumbprint, Certificates, LoopbackCertificate, LoopbackKey }: IngressCertificates,
   configured: readonly string[],
   dead: ReadonlySet<string>,
-  routeSets: readonly (readonly string[])[] = [],
+  routeSets: readonly (readonly string[])[],
 ): Map<string, string> {
-  const files = new Map<string, string>([
-    [FILES.thumbprint, Thumbprint],
-    [FILES.health, routes.IsDrained ? "503" : "200"],
-  ]);
+  const files = new Map<string, string>([[FILES.health, routes.IsDrained ? "503" : "200"]]);
   const named = addressesByRoute(routes);
   // The requests of a path that no job names any more go to the next shorter one.
   const addressesFor = (route: string): string[] =>
@@ -101,6 +97,19 @@ export function servedFiles(
     const [first = "", ...others] = new Set(set.map((route) => files.get(FILES.route(route))));
     files.set(FILES.route(routeSetName(set)), others.length === 0 ? first : NO_COMMON_INSTANCES);
   }
+  return files;
+}
+
+/** All files that are read while the proxy serves, by path. */
+export function servedFiles(
+  routes: IngressRoutes,
+  { Thumbprint, Certificates, LoopbackCertificate, LoopbackKey }: IngressCertificates,
+  configured: readonly string[],
+  dead: ReadonlySet<string>,
+  routeSets: readonly (readonly string[])[] = [],
+): Map<string, string> {
+  const files = new Map([[FILES.thumbprint, Thumbprint], ...routeFiles(routes, configured, dead, routeSets)]);
+  const named = addressesByRoute(routes);
   // A challenge that a CDN redirects to HTTPS needs a handshake before the first certificate.
   for (const route of named.keys())
     files.set(FILES.certificate(splitRoute(route).domain), `${LoopbackCertificate}${LoopbackKey}`);

@@ -1,11 +1,26 @@
 import type { IngressRoutes } from "@steppe/structs";
 
-import { findDeadAddresses } from "../../network/dead-machines.js";
-import { runProgram } from "../../network/run-program.js";
+import { findDeadAddresses } from "../network/dead-machines.js";
+import { runProgram } from "../network/run-program.js";
 import { addressesByRoute, addressesOf } from "./proxy-files.js";
 
 /** The kernel repeats a lost first packet after a second. */
 const PROBE_TIMEOUT_MS = 1200;
+
+/** The instances of silent nodes that a proxy's own machine cannot reach either. */
+export class DeadInstances {
+  addresses: ReadonlySet<string> = new Set();
+
+  /** `write` must take `addresses` out of the routes. Returns whether another probe is needed later. */
+  async probe(routes: IngressRoutes, write: () => Promise<void>, hasConnections = true): Promise<boolean> {
+    const known = this.addresses;
+    if (!routes.Silent?.length && known.size === 0) return false;
+    this.addresses = await findDeadInstances(routes, known);
+    await write();
+    if (hasConnections) await closeConnectionsTo([...this.addresses].filter((address) => !known.has(address)));
+    return true;
+  }
+}
 
 /** `known` is the last result. Those of it that get no requests anyway are not probed again. */
 export async function findDeadInstances(routes: IngressRoutes, known: ReadonlySet<string>): Promise<Set<string>> {

@@ -1,0 +1,61 @@
+// What the agent and the standby send each other. Only `Handover` goes from one release to another.
+import type { PortableTls } from "@steppe/api";
+import type { TaskOwner } from "@steppe/linux";
+import type { NetworkEntry } from "@steppe/structs";
+
+import type { WantedSetup } from "../cluster-network/node-setup.js";
+
+export const MESSAGE_CHARACTERS_MAX = 64 * 1024 * 1024;
+
+/** How the node reaches the servers, and proves itself to them. */
+export interface Access {
+  readonly nodeId: string;
+  readonly secretId: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly servers: readonly {
+    readonly address: string;
+    readonly isEncrypted: boolean;
+    /** Such a server is probably part of the agent, and so is away too. */
+    readonly isOnThisMachine: boolean;
+  }[];
+  readonly tls: PortableTls | undefined;
+  /** Where the agent serves HTTP, and so would the next one. */
+  readonly listener: { readonly host: string; readonly port: number } | undefined;
+}
+
+/** One proxy of the ingress. */
+export interface ProxyOrders {
+  readonly kind: "proxy";
+  /** The allocation's directory, and the proxy's files in it. */
+  readonly root: string;
+  readonly directory: string;
+  readonly mode: number;
+  readonly owner: TaskOwner | undefined;
+  /** What the proxy's configuration names. */
+  readonly configured: readonly string[];
+  readonly routeSets: readonly (readonly string[])[];
+}
+
+/** The node's part of the cluster network. */
+export interface NetworkOrders extends Omit<WantedSetup, "layout"> {
+  readonly kind: "network";
+  readonly subnet: string;
+  /** See `FailClosed`. */
+  readonly usesRoute: boolean | undefined;
+}
+
+export type Orders = ProxyOrders | NetworkOrders;
+
+/** From the agent, at least once a second. Each field replaces the last value. */
+export interface Update {
+  readonly access?: Access;
+  readonly orders?: readonly Orders[];
+}
+
+/** The last message of a standby that has done the agent's work. */
+export interface Handover {
+  /** The entries of the cluster network that it has last read. */
+  readonly entries?: readonly NetworkEntry[] | undefined;
+  /** Why its last step has failed. */
+  readonly failure?: string | undefined;
+}

@@ -1,0 +1,62 @@
+// The standby of a node agent: `node process.js SOCKET`. While the agent has exited or hangs, the node's proxy and
+// tasks go on, and callers keep arriving. So this process then follows the servers, and keeps the routes of the ingress
+// and the cluster network up to date. It starts and stops no task, and writes nothing to the servers.
+//
+// The proxy's resolver and the containers' name server outlive the agent too. But they parse what tasks send, so they
+// get no credential, and they must never wait for iptables.
+import { createServer, type Socket } from "node:net";
+
+import { leaveService } from "@steppe/linux";
+import { disableDebugger, readMessages, takeOverSocket } from "@steppe/sidecar";
+
+import type { Followers } from "./followers.js";
+import { MESSAGE_CHARACTERS_MAX, type Update } from "./messages.js";
+
+/** The agent recalls its standby after a shorter stall, so the two never write at once. */
+const MISSED_HEARTBEATS_MAX = 4;
+
+const [, , socketFile = ""] = process.argv;
+let known: Update = {};
+let missedHeartbeats = 0;
+let followers: Promise<Followers> | undefined;
+let isHandingOver = false;
+
+const exit = (): never => process.exit();
+
+function begin(): void {
+  const { access, orders } = known;
+  if (followers || isHandingOver) return;
+  if (!access || !orders?.length) return exit();
+  process.stdout.write("begun");
+  // Most standbys never need this code. The bundle contains it, so an upgrade cannot take it away.
+  followers = import("./followers.js").then(
+    ({ Followers }) => new Followers(access, orders, { hasAgentExited: () => process.stdin.closed, onEnd: exit }),
+  );
+}
+
+/** An agent connects before it writes any route itself. The connection ends when this process has stopped writing. */
+async function handOver(agent: Socket): Promise<void> {
+  isHandingOver = true;
+  agent.on("error", exit);
+  const handover = await (await followers)?.stop();
+  agent.end(handover ? `${JSON.stringify(handover)}\n` : "", exit);
+}
+
+process.title = "steppe-standby";
+disableDebugger();
+process.stdout.on("error", () => undefined);
+await leaveService(process.pid);
+await takeOverSocket(
+  createServer((agent) => void handOver(agent).catch(exit)),
+  socketFile,
+  (hasSocket) => {
+    // No agent could recall this process any more.
+    if (!hasSocket) exit();
+    if (++missedHeartbeats >= MISSED_HEARTBEATS_MAX) begin();
+  },
+);
+process.stdin.on("error", () => undefined).on("close", begin);
+readMessages(process.stdin, MESSAGE_CHARACTERS_MAX, (update) => {
+  known = { ...known, ...update };
+  missedHeartbeats = 0;
+});

@@ -1,0 +1,142 @@
+// The real process, with a proxy's files in a temporary directory and a stand-in for the servers.
+import { once } from "node:events";
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, type Server } from "node:http";
+import { join } from "node:path";
+
+import { afterEach, beforeEach, expect, test } from "@jest/globals";
+import { systemClock } from "@steppe/shared";
+import { INGRESS_CONFIGURATION_FILE } from "@steppe/structs";
+
+import { killProcessesOf, listProcessesOf } from "../../../test/support/leaks.mjs";
+import { until } from "../../../test/support/until.js";
+import { Standby } from "../src/standby/standby.js";
+import { removeTemporaryDirectories, temporaryDirectory } from "./fixtures.js";
+
+const SECRET = "the node's secret";
+const listen = async (server: Server, port = 0) => (await once(server.listen(port, "127.0.0.1"), "listening"), server);
+
+let root: string;
+let servers: Server;
+let routes: { index: number; body: object };
+let queries: number;
+let agents: Standby[];
+let reports: (string | undefined)[];
+
+function list(addresses: string[], { Namespace = "shop", IsDrained = false } = {}): void {
+  const Instances = addresses.map((Address) => ({ Address, Port: 80 }));
+  routes = { index: routes.index + 1, body: { Routes: [{ Domain: "shop.test", Namespace, Instances }], IsDrained } };
+}
+
+beforeEach(async () => {
+  [root, routes, queries, agents, reports] = [await temporaryDirectory(), { index: 0, body: {} }, 0, [], []];
+  mkdirSync(join(root, "ingress"));
+  writeFileSync(join(root, "ingress", INGRESS_CONFIGURATION_FILE), "");
+  list(["233.252.0.1"]);
+  servers = await listen(
+    createServer((request, response) => {
+      const url = new URL(request.url, "http://servers");
+      if (request.headers["x-steppe-node-secret"] !== SECRET) return void response.writeHead(403).end();
+      if (url.pathname !== "/v1/node/own/ingress/routes") return void response.end('"leader"');
+      queries++;
+      response.setHeader("X-Nomad-Index", routes.index).end(JSON.stringify(routes.body));
+    }),
+  );
+});
+
+afterEach(async () => {
+  for (const agent of agents) agent.close();
+  killProcessesOf(root);
+  servers.close().closeAllConnections();
+  await removeTemporaryDirectories();
+});
+
+async function startAgent({ clock = systemClock, listener = undefined, socketFile = join(root, "socket") } = {}) {
+  const address = `127.0.0.1:${servers.address().port}`;
+  const known = [{ address, isEncrypted: false, isOnThisMachine: false }];
+  const agent = new Standby({
+    socketFile,
+    workingDirectory: root,
+    access: () => ({ nodeId: "own", secretId: SECRET, headers: {}, servers: known, listener }),
+    report: (failure) => reports.push(failure),
+    clock,
+    logger: { warn: () => undefined },
+  });
+  const handovers = [];
+  agent.onHandover((handover) => handovers.push(handover));
+  const files = { root, directory: join(root, "ingress"), mode: 0o600 };
+  agent.order("proxy", { kind: "proxy", ...files, configured: ["shop.test"], routeSets: [] });
+  agents.push(agent);
+  await agent.recall();
+  return Object.assign(agent, { handovers });
+}
+
+const fileOf = (name: string): string => readFileSync(join(root, "ingress", name), "utf8");
+const routedTo = (addresses: string) => until(() => fileOf("routes/shop.test") === addresses, addresses);
+const noProcess = () => until(() => listProcessesOf([root]).length === 0, "the standby's exit");
+
+test("follows the routes from the agent's exit until the next agent recalls it", async () => {
+  const first = await startAgent();
+  await until(() => existsSync(join(root, "socket")), "the standby");
+  expect([queries, first.handovers]).toEqual([0, []]);
+  first.close();
+  await routedTo("233.252.0.1:80");
+  list(["233.252.0.2", "233.252.0.3"], { IsDrained: true });
+  await routedTo("233.252.0.2:80 233.252.0.3:80");
+  expect(fileOf("health")).toBe("503");
+
+  const second = await startAgent();
+  expect(second.handovers).toEqual([{}]);
+  second.order("proxy", undefined);
+  await noProcess();
+});
+
+test("keeps the instances on its own machine while there is no other, but not for the domain's next owner", async () => {
+  list(["127.0.0.1", "233.252.0.1"]);
+  (await startAgent()).close();
+  await routedTo("127.0.0.1:80 233.252.0.1:80");
+  list(["233.252.0.2"]);
+  await routedTo("233.252.0.2:80");
+  list([]);
+  await routedTo("127.0.0.1:80");
+  list([], { Namespace: "other" });
+  await routedTo("127.0.5.3:80");
+  rmSync(join(root, "ingress", INGRESS_CONFIGURATION_FILE));
+  await noProcess();
+});
+
+test("writes nothing while an agent serves that does not recall it", async () => {
+  const older = await listen(createServer());
+  let probes = 0;
+  older.on("connection", () => probes++);
+  (await startAgent({ listener: { host: "127.0.0.1", port: older.address().port } })).close();
+  await until(() => probes >= 2, "two steps");
+  expect(existsSync(join(root, "ingress", "routes"))).toBe(false);
+  older.close();
+  await routedTo("233.252.0.1:80");
+});
+
+test("does the work of an agent that hangs, and is replaced when that continues", async () => {
+  let hangs = false;
+  const every = (ms, tick, options) => systemClock.every(ms, () => hangs || tick(), options);
+  const agent = await startAgent({ clock: { ...systemClock, every } });
+  const [{ pid }] = await until(() => listProcessesOf([root]).length > 0 && listProcessesOf([root]), "the standby");
+  hangs = true;
+  await until(() => agent.handovers.length === 1, "the handover");
+  hangs = false;
+  await until(() => listProcessesOf([root]).length === 1 && listProcessesOf([root])[0].pid !== pid, "another standby");
+});
+
+test("is reported while it cannot start", async () => {
+  let skippedMs = 0;
+  const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + skippedMs };
+  writeFileSync(join(root, "file"), "");
+  const agent = await startAgent({ clock, socketFile: join(root, "file", "socket") });
+  await until(() => {
+    if (listProcessesOf([root]).length === 0) skippedMs += 2100;
+    agent.order("other", undefined);
+    return reports.includes("exit code 1");
+  }, "the report");
+  agent.order("proxy", undefined);
+  expect(reports.at(-1)).toBeUndefined();
+});

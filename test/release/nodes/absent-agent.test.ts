@@ -1,0 +1,54 @@
+import { afterAll, beforeAll, expect, test } from "@jest/globals";
+
+import type { Machine } from "../../support/machines/machine.js";
+import { missingForSite, SteadySite } from "../../support/machines/steady-site.js";
+import { unlessMissing } from "../../support/prerequisite.js";
+import { until } from "../../support/until.js";
+
+const signal = (name: string): string => `systemctl kill --kill-who=main --signal=${name} steppe`;
+
+unlessMissing(missingForSite).describe("a machine without its agent, with the settings of cluster init", () => {
+  let site: SteadySite;
+  let machine: Machine;
+
+  beforeAll(async () => {
+    site = await SteadySite.start();
+    machine = site.cluster.servers[2];
+    // systemd would end the hang in the middle of the test.
+    await machine.type(`mkdir -p /etc/systemd/system/steppe.service.d
+      printf '[Service]\\nWatchdogSec=0\\n' >/etc/systemd/system/steppe.service.d/hang.conf; systemctl daemon-reload`);
+  });
+  afterAll(() => site?.cluster.destroy());
+
+  const failuresSince = async (sinceMs: number) => (await site.callsSince(sinceMs)).filter(({ error }) => error);
+  const standbys = async () => (await machine.type("pgrep -x steppe-standby || true")).split("\n").filter(Boolean);
+
+  test.each([
+    ["is stopped", "systemctl stop steppe", "systemctl start steppe"],
+    ["hangs", signal("STOP"), signal("CONT")],
+  ])("follows a release while the agent %s", async (name, leave, comeBack) => {
+    const { cluster } = site;
+    const version = name.replace(" ", "-");
+    await until(async () => (await standbys()).length === 1, "the standby");
+    const [sinceMs, [first]] = [Date.now(), await standbys()];
+    await machine.type(leave);
+    await cluster.desk.type(`echo '# ${version}' >>site/nginx.conf
+      sed -i 's/echo [a-z-]* >/echo ${version} >/' site/compose.yaml; steppe job run site/compose.yaml 2>&1`);
+
+    // The machine's old nginx still runs, and must reach the new copies of the application by their name.
+    const nginx = "$(docker inspect -f '{{.State.Pid}}' $(docker ps -q -f name=^nginx- | head -1))";
+    const calls = `for _ in $(seq 10); do nsenter -t ${nginx} -n curl -sS -m 5 --noproxy '*' 127.0.0.1; done`;
+    expect(new Set((await machine.type(calls)).trim().split("\n"))).toEqual(new Set([version]));
+    // The proxy must not depend on it.
+    await machine.type("docker pause $(docker ps -q -f name=^nginx-)");
+    expect(await failuresSince(sinceMs)).toEqual([]);
+    await machine.type("docker unpause $(docker ps -q -f name=^nginx-)");
+
+    await machine.type(comeBack);
+    await until(() => site.isComplete(), "the end of the old copies");
+    await cluster.waitUntilHealthy();
+    await until(async () => (await standbys()).length === 1 && (await standbys())[0] !== first, "a new standby");
+    expect(await failuresSince(sinceMs)).toEqual([]);
+    await site.spread();
+  });
+});
