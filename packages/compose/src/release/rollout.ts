@@ -181,12 +181,6 @@ class Rollout {
     const delay = stopDelayReason(watch.main.allocations);
     if (watch.lastedMs("slow stop", delay !== undefined) >= SLOW_STOP_MS)
       watch.showProgress("slow stop", `Waiting for an old copy to stop (${delay})`);
-    const copies = version.TaskGroups.flatMap((group) => this.#copies(group));
-    const isProven = (copy: AllocListStub): boolean => copy.DeploymentStatus?.Healthy === true && isHealthy(copy);
-    const isRunning = deploymentOf(watch.main, version)?.Status === "running";
-    const isDue = isRunning && copies.some(isCanary) && copies.every(isProven) && !obstacleOf(watch.main);
-    if (watch.lastedMs("promotion", isDue) >= SLOW_STOP_MS)
-      watch.showProgress("promotion", "The old copies serve for up to a minute longer while a node's agent is away");
   }
 
   /** The deployment is awaited, because its success makes the version stable. One that cannot succeed is not. */

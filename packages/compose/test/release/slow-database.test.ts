@@ -144,20 +144,3 @@ test.each([
   expect((DependsOn ?? []).map(({ Group }) => Group)).toEqual(waits ? ["db"] : []);
   expect(notes.some(({ text }) => text?.startsWith("db is down, so web does not depend on it"))).toBe(!waits);
 });
-
-test.each([
-  ["running", true],
-  ["paused", false],
-])("healthy canaries of a %s deployment explain why they are not promoted: %s", (Status, isExplained) => {
-  const observed = clusterWith([[web("web", 2)], [web()]], { isStable: false });
-  const main = observed.jobs.get("shop")!;
-  main.deployments.push({ JobVersion: 1, JobCreateIndex: main.versions[0].CreateIndex, Status, TaskGroups: {} });
-  main.allocations[0].DeploymentStatus = { Healthy: true, Canary: true };
-  const own = { released: ["web"] };
-  const shown = [0, 5000].map((watchedMs) => {
-    const situation = new Situation(wantedOf([web("web", 2)]), observed, { watchedMs, own }, {});
-    judgeVersion(situation, main.versions[0]);
-    return situation.notes.some(({ text }) => text?.includes("while a node's agent is away"));
-  });
-  expect(shown).toEqual([false, isExplained]);
-});

@@ -1,16 +1,13 @@
 import { MonotonicDeadline, NS_PER_MS, timestampNs } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
 import {
-  clusterNetworkOf,
   type Deployment,
   deploymentActive,
   type DeploymentState,
   DeploymentStatus,
   DeploymentStatusDescription,
-  type Job,
   JobType,
   nodeReady,
-  routesOf,
 } from "@steppe/structs";
 import type { DryRuns } from "../evaluations/dry-runs.js";
 import type { LeaderContext } from "../loops/leader-context.js";
@@ -31,10 +28,6 @@ import {
 /** Health reports within this window share one evaluation per deployment. */
 const COALESCE_MS = 100;
 const DEADLINE_CHECK_MS = 1000;
-/** In a large fleet, some agent may be away at any time. */
-const PROMOTION_DELAY_MAX_MS = 60_000;
-
-type NodeContact = Pick<Heartbeats, "suspectsPartition" | "hasAbsentAgent">;
 
 /** A group's progress deadline. */
 interface Progress {
@@ -63,14 +56,12 @@ export class DeploymentWatcher implements Reconciler {
   };
   readonly fullPass: FullPass = { keys: () => [...this.#active.keys()], hasWork: (id) => this.#couldAdvance(id) };
   readonly #dryRuns: DryRuns;
-  readonly #heartbeats: NodeContact;
+  readonly #heartbeats: Pick<Heartbeats, "suspectsPartition">;
   readonly #context: LeaderContext;
   /** The progress deadlines of each active deployment, by group. */
   readonly #active = new Map<string, ReadonlyMap<string, Progress>>();
-  /** By deployment: since when its promotion has been due, on the monotonic clock. */
-  readonly #promotionsDueMs = new Map<string, number>();
 
-  constructor(context: LeaderContext, dryRuns: DryRuns, heartbeats: NodeContact) {
+  constructor(context: LeaderContext, dryRuns: DryRuns, heartbeats: Pick<Heartbeats, "suspectsPartition">) {
     this.#heartbeats = heartbeats;
     this.#dryRuns = dryRuns;
     this.#context = context;
@@ -94,7 +85,6 @@ export class DeploymentWatcher implements Reconciler {
 
   stop(): void {
     this.#active.clear();
-    this.#promotionsDueMs.clear();
   }
 
   observe(changes: readonly Change[], queue: LoopQueue): void {
@@ -105,7 +95,6 @@ export class DeploymentWatcher implements Reconciler {
       const { key, before, after } = change;
       if (!after || !deploymentActive(after)) {
         this.#active.delete(key);
-        this.#promotionsDueMs.delete(key);
         continue;
       }
       this.#track(after);
@@ -169,7 +158,7 @@ export class DeploymentWatcher implements Reconciler {
       if (!deployment) continue;
       if (this.#overdueGroups(deployment).length > 0) run.enqueue(id, 0);
       // A canary that reconnects is healthy again without a change of the deployment's row.
-      else if (this.#mayPromote(deployment)) run.enqueue(id);
+      else if (readyToAutoPromote(state, deployment)) run.enqueue(id);
     }
   }
 
@@ -192,19 +181,7 @@ export class DeploymentWatcher implements Reconciler {
     const overdue = this.#overdueGroups(deployment);
     if (overdue.length > 0)
       return failDeployment(this.#context, deployment, DeploymentStatusDescription.progressDeadline, overdue);
-    return this.#mayPromote(deployment) ? this.#promote(deployment) : undefined;
-  }
-
-  /** A machine without its agent would not learn of the promotion, and keep sending its calls to the stopped copies. */
-  #mayPromote(deployment: Deployment): boolean {
-    const { state, clock } = this.#context;
-    if (!readyToAutoPromote(state, deployment)) return false;
-    const nowMs = clock.monotonicMs();
-    const dueMs = this.#promotionsDueMs.get(deployment.ID) ?? nowMs;
-    this.#promotionsDueMs.set(deployment.ID, dueMs);
-    if (!this.#heartbeats.hasAbsentAgent() || nowMs - dueMs >= PROMOTION_DELAY_MAX_MS) return true;
-    const job = state.get("jobs", jobKey(deployment.Namespace, deployment.JobID));
-    return !job || !isRoutedByNodes(job);
+    return readyToAutoPromote(state, deployment) ? this.#promote(deployment) : undefined;
   }
 
   /** All groups that are behind, if one of them has missed its deadline. Notes which groups are on track. */
@@ -243,9 +220,5 @@ export class DeploymentWatcher implements Reconciler {
     });
   }
 }
-
-/** Whether the ingress or the cluster network leads to the job's copies. */
-const isRoutedByNodes = (job: Job): boolean =>
-  routesOf(job).length > 0 || job.TaskGroups.some((group) => clusterNetworkOf(group) !== undefined);
 
 const hasVerdicts = (group: DeploymentState): boolean => group.HealthyAllocs + group.UnhealthyAllocs > 0;

@@ -30,10 +30,6 @@ const SILENCE_MAX_MS = 10_000;
 const FIRST_WAIT_MIN_MS = 20_000;
 /** How much longer a node is waited for while most nodes are silent. */
 const PARTITION_WAIT_MAX_MS = 300_000;
-/** For how long an agent is expected back after the last probe of its machine, which is 12 s after its heartbeat. */
-const ABSENCE_MS = 48_000;
-/** What an agent that is back needs to follow the routes again. */
-const CATCH_UP_MS = 10_000;
 
 /** What the leader can find out about a node's machine without its node agent. */
 export interface MachineProbe {
@@ -81,8 +77,6 @@ export class Heartbeats implements LeaderLoop {
   readonly #timelines = new Map<string, Timeline>();
   /** The next time at which each node's timeline has a step. */
   readonly #deadlines: Deadlines;
-  /** By node: until when its agent counts as away from a machine that runs. It outlasts the node's timeline. */
-  readonly #absences = new Map<string, number>();
   #isRunning = false;
   #countedAtMs = -Infinity;
   #partitionUntilMs = -Infinity;
@@ -113,7 +107,6 @@ export class Heartbeats implements LeaderLoop {
     this.#isRunning = false;
     this.#deadlines.stop();
     this.#timelines.clear();
-    this.#absences.clear();
     this.#countedAtMs = this.#partitionUntilMs = -Infinity;
   }
 
@@ -142,8 +135,6 @@ export class Heartbeats implements LeaderLoop {
     const steps = this.#stepsBefore(nowMs + ttlMs + config.settings.heartbeat_grace, ttlMs);
     this.#follow(nodeID, { ...steps, probeAtMs, earliestDownAtMs: nowMs, dueAtMs: nowMs + (intervalMs ?? ttlMs / 2) });
     if (isSilentNode(node) !== isShuttingDown(node)) this.#deadlines.set(nodeID, 0);
-    const absentUntilMs = this.#absences.get(nodeID);
-    if (absentUntilMs !== undefined) this.#absences.set(nodeID, Math.min(absentUntilMs, nowMs + CATCH_UP_MS));
     return ttlMs;
   }
 
@@ -167,19 +158,11 @@ export class Heartbeats implements LeaderLoop {
     return nowMs < this.#partitionUntilMs;
   }
 
-  /** Whether a machine's proxy and tasks run with routes that no agent updates, as during an upgrade of that agent. */
-  hasAbsentAgent(): boolean {
-    const nowMs = this.#context.clock.monotonicMs();
-    for (const [nodeID, untilMs] of this.#absences) if (untilMs <= nowMs) this.#absences.delete(nodeID);
-    return this.#absences.size > 0;
-  }
-
   /** Starts tracking new and reconnected nodes, and stops tracking those that are down or removed. */
   observe(changes: readonly Change[]): void {
     for (const change of changes) {
       if (change.table !== "nodes") continue;
       const { key, after } = change;
-      if (!after) this.#absences.delete(key);
       if (!after || isUnreachableNode(after)) this.#forget(key);
       else if (!this.#timelines.has(key) && this.#isTracked(after)) this.beat(key);
     }
@@ -279,8 +262,6 @@ export class Heartbeats implements LeaderLoop {
     if (!this.#options.machines || startedMs >= timeline.silentAtMs) return;
     const responds = await this.#options.machines.responds(node, PROBE_TIMEOUT_MS);
     if (this.#timelines.get(node.ID) !== timeline) return;
-    if (responds && !isShuttingDown(node)) this.#absences.set(node.ID, clock.monotonicMs() + ABSENCE_MS);
-    else this.#absences.delete(node.ID);
     if (responds) timeline.probeAtMs = clock.monotonicMs() + RECHECK_MS;
     else {
       // A router can report at once that the machine is unreachable. The heartbeat gets the same time in that case.
