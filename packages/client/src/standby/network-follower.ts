@@ -1,40 +1,43 @@
 import { routedVeths } from "@steppe/linux";
+import type { Logger } from "@steppe/shared";
 import type { NetworkEntry } from "@steppe/structs";
 
 import { firewallRules } from "../cluster-network/firewall.js";
 import { type Layout, layoutOf } from "../cluster-network/layout.js";
-import { LinuxSetup } from "../cluster-network/node-setup.js";
+import { LinuxSetup, type WantedSetup } from "../cluster-network/node-setup.js";
 import { FIREWALL_CHECK_INTERVAL_MS } from "../network/firewall-watch.js";
 import { hasJumps } from "../network/owned-chains.js";
 import { ClusterNetworkWatch } from "../servers/cluster-network-watch.js";
 import type { Follower, FollowerContext } from "./follower.js";
 import type { Handover, NetworkOrders } from "./messages.js";
 
-const ignore = (): void => undefined;
+type Apply = (wanted: WantedSetup) => Promise<void>;
+
+function applyOnLinux({ usesRoute }: NetworkOrders, logger: Logger): Apply {
+  const [ignore, done] = [(): void => undefined, (): Promise<void> => Promise.resolve()];
+  // No interface is added, so the agent's filters suffice.
+  const filters = { usesRoute, failure: undefined, sync: done, remove: done, distrust: ignore, release: ignore };
+  const setup = new LinuxSetup(logger, filters);
+  return async (wanted) => {
+    // After a reload of the firewall the network stays closed. Only an agent knows the operator's own rules.
+    if (await hasJumps(firewallRules({ ...wanted, peers: [], deadTargets: [] }))) await setup.apply(wanted);
+  };
+}
 
 /** Sets the cluster network up for the servers' entries, and for the members that the agent has left. */
 export class NetworkFollower implements Follower {
   readonly #orders: NetworkOrders;
   readonly #context: FollowerContext;
   readonly #watch: ClusterNetworkWatch;
-  readonly #setup: LinuxSetup;
+  readonly #apply: Apply;
   #entries: readonly NetworkEntry[] | undefined;
   #layout: Layout | undefined;
   #applied: { readonly layout: Layout; readonly atMs: number } | undefined;
 
-  constructor(orders: NetworkOrders, context: FollowerContext) {
+  constructor(orders: NetworkOrders, context: FollowerContext, apply = applyOnLinux(orders, context.logger)) {
     this.#orders = orders;
     this.#context = context;
-    // No interface is added, so the agent's filters suffice.
-    const done = (): Promise<void> => Promise.resolve();
-    const filters = { usesRoute: orders.usesRoute, failure: undefined };
-    this.#setup = new LinuxSetup(context.logger, {
-      ...filters,
-      sync: done,
-      remove: done,
-      distrust: ignore,
-      release: ignore,
-    });
+    this.#apply = apply;
     this.#watch = new ClusterNetworkWatch({
       ...context,
       namespaces: () => orders.members.map(({ namespace }) => namespace),
@@ -52,9 +55,7 @@ export class NetworkFollower implements Follower {
     // The same layout is applied again, because a silent node's machine can die later.
     if (!layout || (this.#applied?.layout === layout && nowMs < this.#applied.atMs + FIREWALL_CHECK_INTERVAL_MS))
       return;
-    // After a reload of the firewall the network stays closed. Only an agent knows the operator's own rules.
-    if (await hasJumps(firewallRules({ layout, peers: [], members: [], deadTargets: [] })))
-      await this.#setup.apply({ ...this.#orders, layout });
+    await this.#apply({ ...this.#orders, layout });
     this.#applied = { layout, atMs: nowMs };
   }
 

@@ -188,6 +188,20 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     after: 'if (entry.Kind !== "group" || entry.Targets.length === 0) scopes.add(networkScopeOf(entry));',
   },
   {
+    name: "a standby reads the cluster network only once",
+    needs: ["hasClusterNetwork", "restartAgent"],
+    file: "packages/client/src/standby/network-follower.ts",
+    before: "if (layout?.subnet !== this.#orders.subnet) return;",
+    after: "if (this.#layout || layout?.subnet !== this.#orders.subnet) return;",
+  },
+  {
+    name: "a returning agent ignores what its standby has read",
+    needs: ["hasClusterNetwork", "restartAgent"],
+    file: "packages/client/src/cluster-network/cluster-network.ts",
+    before: "entries ? this.#adopt(entries) : this.#sync()",
+    after: "this.#sync()",
+  },
+  {
     name: "a retry ignores the limit on failed validations",
     needs: ["hasIngress"],
     file: "packages/leader/src/https/order-schedule.ts",

@@ -3,9 +3,9 @@ import {
   ClusterNetwork,
   type ClusterNetworkState,
   type Connection,
+  type Handover,
   type HookProvider,
   type NetworkSetup,
-  targetsOf,
 } from "@steppe/client";
 import type { Clock, Logger, Random } from "@steppe/shared";
 import { clusterNetworkOf } from "@steppe/structs";
@@ -19,6 +19,8 @@ interface Parts {
   readonly machine: Machine;
   readonly process: SimulatedProcess;
   readonly connection: Connection;
+  /** Ends the standby of an earlier agent, if there is one. */
+  readonly recall: () => Promise<Handover> | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -28,7 +30,7 @@ interface Parts {
  * The node agent's real part of the cluster network, on a simulated kernel and disk. `start` follows the restore of the
  * allocations, as in the agent.
  */
-export function simulatedClusterNetwork({ machine, process, connection, ...sources }: Parts): {
+export function simulatedClusterNetwork({ machine, process, connection, recall, ...sources }: Parts): {
   hook: HookProvider;
   start: () => void;
 } {
@@ -41,14 +43,18 @@ export function simulatedClusterNetwork({ machine, process, connection, ...sourc
     remove: () => Promise.resolve(void (machine.clusterNetwork = undefined)),
     apply: async (wanted) => {
       await process.sleep(APPLY_MS);
-      machine.clusterNetwork = { ...wanted, targets: targetsOf(wanted) };
+      machine.setUpClusterNetwork(wanted, "agent");
     },
   };
   const save = (state: ClusterNetworkState): Promise<void> =>
     process.sleep(1).then(() => void (machine.storedClusterNetwork = state));
   const underlay = { device: "eth0", address: machine.address, allowsPublic: false };
   const own = { nodeId: machine.settings.id, pool: connection.pool, stored: machine.storedClusterNetwork };
-  const network = new ClusterNetwork({ ...sources, ...own, findUnderlay: () => underlay, setup, save });
+  const recallStandby = async (): Promise<void> => {
+    const handover = await recall();
+    if (handover) network.continueFrom(handover.entries);
+  };
+  const network = new ClusterNetwork({ ...sources, ...own, findUnderlay: () => underlay, setup, save, recallStandby });
   connection.registration.listen({ onClusterNetwork: () => network.follow() });
   return { hook: networkHook(machine, network), start: () => network.start(() => undefined) };
 }

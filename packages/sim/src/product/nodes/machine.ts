@@ -1,4 +1,4 @@
-import type { ClusterNetworkState, StoredAllocation, WantedSetup } from "@steppe/client";
+import { type ClusterNetworkState, type StoredAllocation, targetsOf, type WantedSetup } from "@steppe/client";
 import type { TaskConfig } from "@steppe/drivers";
 import type { Random } from "@steppe/shared";
 import type { CSIVolumeUse } from "@steppe/structs";
@@ -13,6 +13,10 @@ import { SimulatedWatchdog } from "./watchdog.js";
 
 const CRASH_AFTER_MS = 400;
 const SIGKILL = 9;
+
+export interface AppliedNetwork extends WantedSetup {
+  readonly targets: ReadonlyMap<string, readonly string[]>;
+}
 
 /** Watches the applications of all machines. */
 export interface ApplicationObserver {
@@ -48,9 +52,13 @@ export class Machine implements Kernel {
   storedClusterNetwork: ClusterNetworkState | undefined;
   readonly addresses = new Map<string, string>();
   /** These three are in memory. The first stands for the kernel's routes and firewall rules. */
-  clusterNetwork: (WantedSetup & { readonly targets: ReadonlyMap<string, readonly string[]> }) | undefined;
+  clusterNetwork: AppliedNetwork | undefined;
   readonly records = new Map<string, string>();
   readonly mounted = new Set<string>();
+  /** Which process has last set the cluster network up. */
+  networkWriter: "agent" | "standby" = "agent";
+  /** What the standby has left, and what the agent has made of it. A promise checks and clears it. */
+  takeover: { readonly before: AppliedNetwork; readonly after: AppliedNetwork } | undefined;
   /** When the shutdown began that is under way. */
   shutdownMs: number | undefined;
   isCutOff = false;
@@ -91,8 +99,15 @@ export class Machine implements Kernel {
     return this.applications.filter(({ isRunning }) => isRunning);
   }
 
-  newProcess(): SimulatedProcess {
-    return new SimulatedProcess(this.#world, { rate: 1, wallOffsetMs: 0 }, this.random);
+  newProcess(random = this.random): SimulatedProcess {
+    return new SimulatedProcess(this.#world, { rate: 1, wallOffsetMs: 0 }, random);
+  }
+
+  setUpClusterNetwork(wanted: WantedSetup, writer: Machine["networkWriter"]): void {
+    const [before, after] = [this.clusterNetwork, { ...wanted, targets: targetsOf(wanted) }];
+    if (before && this.networkWriter === "standby" && writer === "agent") this.takeover = { before, after };
+    this.networkWriter = writer;
+    this.clusterNetwork = after;
   }
 
   powerOn(): void {

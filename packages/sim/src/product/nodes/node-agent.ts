@@ -35,6 +35,13 @@ const WRITE_MS = 1;
 const REPORT_MS = 5000;
 const CONTACT_PATH = /^\/v1\/node\/[^/]+\/(register|heartbeat)\b/;
 
+interface Surroundings {
+  readonly servers: Servers;
+  readonly storage: StorageSystem;
+  readonly mountsHostVolumes: boolean | undefined;
+  readonly recall: Parameters<typeof simulatedClusterNetwork>[0]["recall"];
+}
+
 /**
  * One process of a node agent. Its registration, its reports, its runners, and its hooks for predecessors, volumes,
  * templates and services are the real ones. Its driver and its files are simulated.
@@ -55,7 +62,7 @@ export class SimulatedNodeAgent {
   #row: Node;
   #watch: ReturnType<typeof followServers> | undefined;
 
-  constructor(machine: Machine, servers: Servers, storage: StorageSystem, mountsHostVolumes = false) {
+  constructor(machine: Machine, { servers, storage, mountsHostVolumes, recall }: Surroundings) {
     const { random, settings } = machine;
     const process = (this.process = machine.newProcess());
     const clock = (this.#clock = process.clock());
@@ -69,14 +76,8 @@ export class SimulatedNodeAgent {
     this.csi = simulatedMounts(machine, process, storage);
     const common = { node: () => this.#row, clock, random, logger };
     const { pool, services, queue } = (this.#connection = this.#connect(servers));
-    this.#clusterNetwork = simulatedClusterNetwork({
-      machine,
-      process,
-      connection: this.#connection,
-      clock,
-      random,
-      logger,
-    });
+    const connection = this.#connection;
+    this.#clusterNetwork = simulatedClusterNetwork({ machine, process, connection, recall, clock, random, logger });
     const hookContext: VolumeContext = {
       ...common,
       config: {},
@@ -198,7 +199,7 @@ export class SimulatedNodeAgent {
 }
 
 /** An agent with a sound disk logs an error only for a bug of its own. */
-function loggerOf({ name }: Machine, { environment: { world } }: Servers): Logger {
+export function loggerOf({ name }: Machine, { environment: { world } }: Servers): Logger {
   const line = (text: string, fields: Record<string, unknown> = {}): string =>
     `${name} ${text} ${JSON.stringify(fields, (_key, value: unknown) => (value instanceof Error ? value.stack : value))}`;
   const trace = (text: string, fields?: Record<string, unknown>): void => world.trace(line(text, fields));

@@ -9,8 +9,9 @@ import type { Servers } from "../cluster/servers.js";
 import type { Story } from "../story/story.js";
 import { type Application, MAIN_TASK } from "./application.js";
 import { type ApplicationObserver, Machine } from "./machine.js";
-import { SimulatedNodeAgent } from "./node-agent.js";
+import { loggerOf, SimulatedNodeAgent } from "./node-agent.js";
 import type { Outsider } from "./node-row.js";
+import { SimulatedStandby } from "./standby.js";
 import { StorageSystem } from "./storage-system.js";
 
 const CALL_MS = 200;
@@ -37,6 +38,7 @@ export class Nodes implements NodeAgents {
   readonly machines: readonly Machine[];
   readonly storage: StorageSystem;
   readonly #agents = new Map<Machine, SimulatedNodeAgent>();
+  readonly #standbys = new Map<Machine, SimulatedStandby>();
   readonly #options: NodesOptions;
 
   constructor(options: NodesOptions) {
@@ -68,6 +70,10 @@ export class Nodes implements NodeAgents {
     return this.#agents.get(machine);
   }
 
+  standbyOn(machine: Machine): SimulatedStandby | undefined {
+    return this.#standbys.get(machine);
+  }
+
   /** Undefined for the node of a disk that was erased. */
   machineOf(nodeID: string): Machine | undefined {
     return this.machines.find(({ settings }) => settings.id === nodeID);
@@ -76,12 +82,18 @@ export class Nodes implements NodeAgents {
   /** Does nothing if the machine is off, or has an agent. */
   startAgent(machine: Machine): void {
     if (!machine.isOn || this.#agents.has(machine)) return;
-    const agent = new SimulatedNodeAgent(
-      machine,
-      this.#options.servers(),
-      this.storage,
-      this.#options.mountsHostVolumes,
-    );
+    const recall = (): ReturnType<SimulatedStandby["handOver"]> | undefined => {
+      const standby = this.#standbys.get(machine);
+      this.#standbys.delete(machine);
+      return standby?.handOver();
+    };
+    const { servers, mountsHostVolumes } = this.#options;
+    const agent = new SimulatedNodeAgent(machine, {
+      servers: servers(),
+      storage: this.storage,
+      mountsHostVolumes,
+      recall,
+    });
     this.#agents.set(machine, agent);
     inBackground(agent.start());
   }
@@ -90,7 +102,23 @@ export class Nodes implements NodeAgents {
     this.#agents.get(machine)?.process.kill();
     this.#agents.delete(machine);
     // During a shutdown systemd starts no further agent.
-    if (machine.shutdownMs !== undefined) machine.powerOff();
+    if (machine.shutdownMs !== undefined) this.#switchOff(machine);
+    else if (!this.#standbys.has(machine)) this.#startStandby(machine);
+  }
+
+  #startStandby(machine: Machine): void {
+    const [last, servers] = [machine.clusterNetwork, this.#options.servers()];
+    machine.networkWriter = "agent";
+    if (!last?.members.length) return;
+    const orders = { ...last, kind: "network", subnet: last.layout.subnet, usesRoute: false } as const;
+    const random = this.#options.world.randomFor(`standby of ${machine.name}`);
+    this.#standbys.set(machine, new SimulatedStandby(machine, orders, servers, random, loggerOf(machine, servers)));
+  }
+
+  #switchOff(machine: Machine): void {
+    this.#standbys.get(machine)?.kill();
+    this.#standbys.delete(machine);
+    machine.powerOff();
   }
 
   boot(machine: Machine): void {
@@ -109,7 +137,7 @@ export class Nodes implements NodeAgents {
 
   powerOff(machine: Machine): void {
     this.killAgent(machine);
-    machine.powerOff();
+    this.#switchOff(machine);
   }
 
   /** Whether the kernel of the node's machine responds, with or without an agent. */

@@ -3,8 +3,9 @@ import { clusterNetworkOf, type GroupEntry, NETWORK_KEYS } from "@steppe/structs
 
 import type { Problem } from "../model/observations.js";
 import { type Application, MAIN_TASK } from "../nodes/application.js";
-import type { Machine } from "../nodes/machine.js";
+import type { AppliedNetwork, Machine } from "../nodes/machine.js";
 import type { Nodes } from "../nodes/nodes.js";
+import type { CommittedState } from "./committed-state.js";
 
 /** Checked at every start of an application. */
 export function missingNetwork({ allocationId, name }: Application, machine: Machine): Problem | undefined {
@@ -19,6 +20,41 @@ export function changedAddress(change: Change): Problem | undefined {
   const [{ JobID: job, Assigned: before }, { Assigned: after }] = [change.before, change.after];
   if (before === after) return undefined;
   return { rule: "a group keeps its address", text: `${job} has gone from ${before} to ${after}`, job };
+}
+
+/** Longer than a standby needs to read a change. */
+const FOLLOW_MS = 2000;
+
+/** What a machine's names do while its agent is away, and when that returns. */
+export class StandbyPromises {
+  /** By standby: when its names were last the servers'. */
+  readonly #currentAtMs = new WeakMap<object, number>();
+
+  /** `isPrompt`: the servers respond at once, and no restore has taken their own entries back. */
+  overdue({ view, nowMs }: CommittedState, nodes: Nodes, isPrompt: boolean): Problem | undefined {
+    const rule = "names follow the servers without an agent";
+    for (const machine of nodes.machines) {
+      const { name, takeover, clusterNetwork } = machine;
+      machine.takeover = undefined;
+      if (!isPrompt) continue;
+      if (takeover && !outdatedGroup(view, takeover.before) && outdatedGroup(view, takeover.after))
+        return { rule, text: `the agent of ${name} has set up older names than its standby` };
+      const standby = nodes.standbyOn(machine);
+      if (standby?.cutOffs !== machine.cutOffs || machine.isCutOff || !clusterNetwork) continue;
+      const job = view.get("nodes", machine.settings.id) && outdatedGroup(view, clusterNetwork)?.JobID;
+      const sinceMs = (job && this.#currentAtMs.get(standby)) || nowMs;
+      this.#currentAtMs.set(standby, sinceMs);
+      if (job && nowMs - sinceMs > FOLLOW_MS)
+        return { rule, text: `on ${name}, ${job} leads to its former copies`, job };
+    }
+    return undefined;
+  }
+}
+
+function outdatedGroup(view: ReadView, { members, targets }: AppliedNetwork): GroupEntry | undefined {
+  return members
+    .flatMap(({ namespace }) => view.withPrefix("clusterNetwork", NETWORK_KEYS.groups(namespace)) as GroupEntry[])
+    .find(({ Assigned, Targets }) => Targets.length > 0 && targets.get(Assigned)?.join() !== Targets.join());
 }
 
 /** What the nodes' kernels must have once the faults have ended. */

@@ -10,7 +10,7 @@ import type { Nodes } from "../nodes/nodes.js";
 import type { Story } from "../story/story.js";
 import { ChildPromises, wrongStart, wrongStop } from "./children.js";
 import { ClientStopPromises } from "./client-stops.js";
-import { changedAddress, missingNetwork } from "./cluster-network.js";
+import { changedAddress, missingNetwork, StandbyPromises } from "./cluster-network.js";
 import { wrongDeletion } from "./collection.js";
 import type { CommittedState } from "./committed-state.js";
 import { DeparturePromises } from "./departures.js";
@@ -45,6 +45,7 @@ export class Promises implements ApplicationObserver {
   readonly #clientStops: ClientStopPromises;
   readonly #deployments = new DeploymentPromises();
   readonly #retries = new RetryPromises();
+  readonly #standbys = new StandbyPromises();
   readonly #known: KnownRows;
   readonly #promptWork: PromptWork;
   readonly #runs: RunPromises;
@@ -105,6 +106,8 @@ export class Promises implements ApplicationObserver {
   onTick(): void {
     this.#report(this.#promptWork.overdue());
     this.#report(this.#clientStops.overdue());
+    const isPrompt = this.#known.isPrompt && !this.#model.hasHappened("restore", "", 0);
+    this.#report(this.#standbys.overdue(this.#state, this.#nodes, isPrompt));
     for (const problem of this.requests.onTick()) this.#report(problem);
   }
 
