@@ -41,6 +41,7 @@ export { keptByReturningNode, lostWithNode, OutageEvent, wasDrainedInOutage } fr
 export { displacedCopies, hasSlot } from "./reconciliation/displaced-copies.js";
 export { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";
 export { diskHolders } from "./reconciliation/disk-holders.js";
+export { awaitsDownNode, DISK_WAIT_MS } from "./reconciliation/disk-wait.js";
 export { findRegrouping } from "./reconciliation/regrouping.js";
 export { isNodePin } from "./nodes/volumes.js";
 export { obstacleToMove, type VolumeMove } from "./volume-move.js";

@@ -1,9 +1,11 @@
 import {
   availability,
+  awaitsDownNode,
   countsAsHealthy,
   isKnownToServe,
   newEvaluation,
   parseTimestampMs,
+  presentGroup,
   rescheduleDecision,
 } from "@steppe/scheduler";
 import { jobKey, type ReadView } from "@steppe/state";
@@ -20,6 +22,7 @@ import {
   type Job,
   JobType,
   isStopping,
+  keepsDisk,
   serverTerminal,
   stopTimeMs,
 } from "@steppe/structs";
@@ -78,6 +81,16 @@ export function awaitedStopMs(view: ReadView, { ID, Namespace, JobID, TaskGroups
   return allocs
     .filter(isStopping)
     .reduce((longest, alloc) => Math.max(longest, stopTimeMs(findGroup(alloc.Job, alloc.TaskGroup))), 0);
+}
+
+/** Whether the scheduler holds back a copy of the group, because the node with its sticky disk is down. */
+export function awaitsDisk(view: ReadView, { Namespace, JobID }: Deployment, name: string, nowMs: number): boolean {
+  const key = jobKey(Namespace, JobID);
+  const group = findGroup(view.get("jobs", key), name);
+  if (!group || !keepsDisk(group)) return false;
+  return view
+    .byIndex("allocations", "byJob", key)
+    .some((alloc) => presentGroup(alloc) === name && awaitsDownNode(view, group, alloc, nowMs));
 }
 
 /** A group's progress deadline begins with its first allocation. Infinity if it has none. */

@@ -1,3 +1,4 @@
+import { DISK_WAIT_MS } from "@steppe/scheduler";
 import { MonotonicDeadline, NS_PER_MS, timestampNs } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
 import {
@@ -16,6 +17,7 @@ import type { Heartbeats } from "../nodes/heartbeats.js";
 import { failDeployment } from "./deployment-failure.js";
 import {
   awaitedStopMs,
+  awaitsDisk,
   changesBudget,
   deploymentEvaluation,
   failedGroups,
@@ -36,6 +38,8 @@ interface Progress {
   onTrackMs: number;
   /** Since when the group waits for old copies to exit, on the same clock. */
   waitingSinceMs?: number | undefined;
+  /** Since when the group waits for the node of a sticky disk. */
+  diskWaitSinceMs?: number | undefined;
 }
 
 /**
@@ -195,9 +199,12 @@ export class DeploymentWatcher implements Reconciler {
     for (const [name, progress] of groups) {
       const allowedMs = (deployment.TaskGroups[name]?.ProgressDeadline ?? 0) / NS_PER_MS;
       const stopMs = behind.includes(name) ? awaitedStopMs(state, deployment, name) : 0;
-      if (!behind.includes(name)) progress.waitingSinceMs = undefined;
-      // The wait is limited, or a copy that never exits would keep the deployment from failing.
-      const isWaiting = stopMs > 0 && nowMs - (progress.waitingSinceMs ??= nowMs) < stopMs;
+      const lacksDisk = behind.includes(name) && awaitsDisk(state, deployment, name, clock.nowMs());
+      if (!behind.includes(name)) progress.waitingSinceMs = progress.diskWaitSinceMs = undefined;
+      // The waits are limited, or a copy that never exits or a node that keeps rebooting would prevent the failure.
+      const waitsForStop = stopMs > 0 && nowMs - (progress.waitingSinceMs ??= nowMs) < stopMs;
+      const waitsForDisk = lacksDisk && nowMs - (progress.diskWaitSinceMs ??= nowMs) < DISK_WAIT_MS;
+      const isWaiting = waitsForStop || waitsForDisk;
       // Nodes that cannot reach the servers cannot report their progress.
       if (!behind.includes(name) || isWaiting || this.#heartbeats.suspectsPartition()) progress.onTrackMs = nowMs;
       else overdue ||= progress.deadline.hasPassed && nowMs - progress.onTrackMs >= allowedMs;

@@ -3,6 +3,7 @@ import type { Allocation, Deployment, Job } from "@steppe/structs";
 
 import { ManualClock } from "../../../shared/test/manual-clock.js";
 import { LeaderLoops } from "../../src/leader-loops.js";
+import { makeEvaluation } from "../../../scheduler/test/fixtures.js";
 import { makeJob, TestLeader } from "../fixtures.js";
 import { until } from "../../../../test/support/until.js";
 
@@ -246,6 +247,57 @@ describe("on a manual clock", () => {
     if (exits) await report(fresh(job, 1), true);
     await clock.pass(80_000);
     expect(latest()?.Status).toBe(status);
+  });
+
+  describe("with a sticky disk on a node that goes down", () => {
+    const sticky = (n: number): Job =>
+      makeJob({
+        count: 1,
+        group: {
+          Update: { ...update, HealthyDeadline: 10e9, ProgressDeadline: 15e9 },
+          EphemeralDisk: { Sticky: true, SizeMB: 10 },
+        },
+        task: { Config: { command: `/bin/v${n}` } },
+      });
+    const job = sticky(0);
+    const setStatus = async (nodeID: string, status: string): Promise<void> => {
+      const evaluations = [makeEvaluation(leader.random, job)];
+      leader.applyNow("nodeStatusUpdate", { nodeID, status, nowMs: clock.nowMs(), evaluations });
+      await settle();
+    };
+    const startRelease = async (): Promise<string> => {
+      await run(job);
+      const old = fresh(job, 0);
+      await report(old, true);
+      await run(sticky(1));
+      leader.report(old, "complete");
+      leader.report(fresh(job, 1), "running");
+      return fresh(job, 1)[0]?.NodeID ?? "";
+    };
+
+    test.each([
+      { becomesHealthy: true, status: "successful" },
+      { becomesHealthy: false, status: "failed" },
+    ])("the progress deadline begins again after the wait for it: %j", async ({ becomesHealthy, status }) => {
+      await setStatus(await startRelease(), "down");
+      await clock.pass(25_000);
+      expect([latest()?.Status, fresh(job, 1)]).toEqual(["running", []]);
+      await clock.pass(10_000);
+      expect([latest()?.Status, fresh(job, 1).length]).toEqual(["running", 1]);
+      if (becomesHealthy) await report(fresh(job, 1), true);
+      await clock.pass(15_000);
+      expect(latest()?.Status).toBe(status);
+    });
+
+    test("a node that keeps going down does not keep the deployment from failing", async () => {
+      const nodeID = await startRelease();
+      for (let outage = 0; outage < 6; outage++) {
+        await setStatus(nodeID, "down");
+        await clock.pass(8000);
+        await setStatus(nodeID, "ready");
+      }
+      expect(latest()?.StatusDescription).toContain("progress deadline");
+    });
   });
 
   /** Group `g` has no `auto_revert`, and group `h` has. */

@@ -1,3 +1,4 @@
+import type { ReadView } from "@steppe/state";
 import {
   type Allocation,
   disconnectPolicy,
@@ -24,15 +25,30 @@ export const DISK_WAIT_MS = 30_000;
  * undone, so it waits longer than other work. The job is evaluated when the node's status changes or the wait ends.
  */
 export function awaitedDiskNode(run: EvaluationRun, group: TaskGroup, previous: Allocation): Node | undefined {
-  const node = keepsDisk(group) ? run.view.get("nodes", lastStarted(run.view, previous).NodeID) : undefined;
+  const node = diskNodeOf(run.view, group, previous);
   if (!node || isSilentNode(node)) return node;
+  const endMs = waitEndMs(node, group, previous, run.context.nowMs);
+  if (endMs === undefined) return undefined;
+  evaluateAt(run, endMs);
+  return node;
+}
+
+/** Whether the allocation gets no replacement yet, because the node that has its sticky disk has gone down. */
+export function awaitsDownNode(view: ReadView, group: TaskGroup, alloc: Allocation, nowMs: number): boolean {
+  const node = alloc.NextAllocation ? undefined : diskNodeOf(view, group, alloc);
+  return node !== undefined && waitEndMs(node, group, alloc, nowMs) !== undefined;
+}
+
+const diskNodeOf = (view: ReadView, group: TaskGroup, previous: Allocation): Node | undefined =>
+  keepsDisk(group) ? view.get("nodes", lastStarted(view, previous).NodeID) : undefined;
+
+/** Undefined unless the node is down, and is still awaited. */
+function waitEndMs(node: Node, group: TaskGroup, previous: Allocation, nowMs: number): number | undefined {
   if (!keepsFiles(previous.Job, group)) return undefined;
   if (!isUnreachableNode(node) || node.SchedulingEligibility !== NodeEligibility.eligible) return undefined;
   // A `disconnect` block says by itself when the copy is replaced.
   if (survivesDisconnect(previous) || disconnectPolicy(previous).stopAfterMs !== undefined) return undefined;
-  const [downMs, { nowMs }] = [node.StatusUpdatedAt * 1000, run.context];
+  const downMs = node.StatusUpdatedAt * 1000;
   // A time far in the future was recorded by a wrong clock.
-  if (isDue(downMs + DISK_WAIT_MS, nowMs) || downMs > nowMs + DISK_WAIT_MS) return undefined;
-  evaluateAt(run, downMs + DISK_WAIT_MS);
-  return node;
+  return isDue(downMs + DISK_WAIT_MS, nowMs) || downMs > nowMs + DISK_WAIT_MS ? undefined : downMs + DISK_WAIT_MS;
 }
