@@ -9,7 +9,11 @@ import * as wanted from "./wanted-group.js";
 export type Intent =
   | { readonly kind: "run"; readonly job: string; readonly file: JobFile; readonly keepsApproved: boolean }
   | { readonly kind: "start"; readonly job: string; readonly file: JobFile; readonly readMs: number }
-  | { readonly kind: "promote" | "pause" | "resume" | "markStable"; readonly job: string; readonly file: JobFile }
+  | {
+      readonly kind: "promote" | "pause" | "resume" | "markStable" | "revertToStop";
+      readonly job: string;
+      readonly file: JobFile;
+    }
   | {
       readonly kind: "scale";
       readonly job: string;
@@ -202,6 +206,8 @@ export class Model {
           recent.some((one) => one?.isStopped && isSameVersion(one.version, version)),
         );
       }
+      case "revertToStop":
+        return wanted.revertToStop(version);
       case "pause":
       case "resume":
         return wanted.pause(version, intent.kind === "pause");

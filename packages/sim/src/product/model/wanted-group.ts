@@ -111,17 +111,20 @@ export const scale = (rules: JobRules, count: number | undefined, history: Histo
     }),
   );
 
+const stoppedAs = (group: WantedGroup, version: Version): WantedGroup => ({
+  ...group,
+  version,
+  isStopped: true,
+  rollout: "open",
+  isAutoReverted: false,
+  ...NO_COPIES,
+});
+
 export const stop = (history: History): GroupTransition =>
-  ofExisting((group) =>
-    runningVersions(group, history).map((version) => ({
-      ...group,
-      version,
-      isStopped: true,
-      rollout: "open",
-      isAutoReverted: false,
-      ...NO_COPIES,
-    })),
-  );
+  ofExisting((group) => runningVersions(group, history).map((version) => stoppedAs(group, version)));
+
+/** `job revert` to a version that `job stop` has made. A start then runs that version, whatever has run since. */
+export const revertToStop = (version: Version): GroupTransition => ofExisting((group) => [stoppedAs(group, version)]);
 
 export const purge: GroupTransition = () => [undefined];
 

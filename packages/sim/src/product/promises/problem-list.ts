@@ -1,4 +1,6 @@
 // Compares the list of `steppe cluster health` with what the model wants and what the machines run.
+import type { Allocation } from "@steppe/structs";
+
 import type { SimulatedAuthority } from "../cluster/authority.js";
 import type { Servers } from "../cluster/servers.js";
 import type { Model } from "../model/model.js";
@@ -7,6 +9,7 @@ import { type Application, MAIN_TASK } from "../nodes/application.js";
 import type { Machine } from "../nodes/machine.js";
 import { AMPLE_MEMORY_MB } from "../nodes/node-row.js";
 import type { Nodes } from "../nodes/nodes.js";
+import { runTimeMs } from "./entry.js";
 
 const RULE = "the list of problems is true";
 /** From docs/operating/monitoring.md. */
@@ -100,11 +103,11 @@ function verdictOn({ model, nodes, servers, hasFastCollector }: Cluster, job: st
   const hasRoom = nodes.machines.every(
     ({ settings }) => settings.memoryMB === AMPLE_MEMORY_MB && model.node(settings.id).now.join() === "eligible",
   );
-  // A node that loses its disk before it has reported a result takes its run along, and no other node repeats that.
+  // No node repeats a run whose node has lost its disk, or was purged, before it has reported a result.
   const runs = rules.type === "sysbatch" ? [...(servers.leader?.state?.scan("allocations") ?? [])] : [];
-  const isResultLost = runs.some(
-    (run) => run.JobID === job && run.ClientStatus === "lost" && !nodes.machineOf(run.NodeID),
-  );
+  const hasLostItsNode = ({ NodeID, CreateTime }: Allocation): boolean =>
+    !nodes.machineOf(NodeID) || model.hasHappened("purgeNode", NodeID, runTimeMs(CreateTime));
+  const isResultLost = runs.some((run) => run.JobID === job && run.ClientStatus === "lost" && hasLostItsNode(run));
   if (rules.type.endsWith("batch")) return hasRoom && !isResultLost && hasOnlySucceeded(starts) ? "well" : undefined;
   // For ten minutes, a new copy that waits or has yet to pass its check is no problem.
   const mayWait =

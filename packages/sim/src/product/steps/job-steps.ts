@@ -233,7 +233,7 @@ export const JOB_STEPS: Readonly<Record<string, Step>> = {
     const previous = scenario.view.get("jobVersions", versionKey(job.namespace, job.id, JobVersion - 1));
     // Only a plain stop is certain to stop the job again, and the model has no history to tell the other cases.
     if (!file || (file.Stop && (previous?.Stop !== false || scenario.parts.hasOlderServers))) return undefined;
-    const intent: Intent = file.Stop ? { kind: "stop", job: job.id, serving: [] } : submission(scenario, file);
+    const intent: Intent = file.Stop ? { kind: "revertToStop", job: job.id, file } : submission(scenario, file);
     return send(
       `job revert ${job.id} ${JobVersion}`,
       jobPath(job, "/revert"),
