@@ -46,7 +46,10 @@ export const copiesOf = ({ allocations }: ObservedJob, group: string): AllocList
 export const lacksCopies = (main: ObservedJob, group: string): boolean =>
   copiesOf(main, group).filter((each) => !isDown(each)).length < (findGroup(main.versions[0], group)?.Count ?? 0);
 
-export const deploymentOf = ({ deployments }: ObservedJob, version: Job): DeploymentRow | undefined =>
+export const deploymentOf = (
+  { deployments }: Pick<ObservedJob, "deployments">,
+  version: Job,
+): DeploymentRow | undefined =>
   deployments.find((each) => each.JobVersion === version.Version && each.JobCreateIndex === version.CreateIndex);
 
 export const allocationsOf = ({ allocations }: ObservedJob, version: Job, group: string): AllocListStub[] =>

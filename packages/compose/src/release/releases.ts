@@ -35,7 +35,7 @@ const isRevert = (version: Job | undefined, before: Job | undefined): boolean =>
   );
 
 /** The command accepts a release that is healthy in part by registering it again, without the request to revert it. */
-const isAcceptance = (version: Job | undefined, before: Job | undefined): boolean =>
+export const isAcceptance = (version: Job | undefined, before: Job | undefined): boolean =>
   Boolean(
     version &&
     before?.ComposeRelease &&
@@ -84,7 +84,7 @@ function isPartial({ ComposeRelease: release, TaskGroups: groups }: Job, next: J
   return groups.every((group) => isSameGroup(group, findGroup(next, group.Name)));
 }
 
-function isScaling(version: Job, before: Job | undefined): boolean {
+export function isScaling(version: Job, before: Job | undefined): boolean {
   if (!before || areSameGroups(version.TaskGroups, before.TaskGroups)) return false;
   const uncounted = ({ TaskGroups }: Job): Job["TaskGroups"] => TaskGroups.map((group) => ({ ...group, Count: 0 }));
   const schedules = ({ ComposeRelease: release }: Job): object => release?.Schedules ?? {};

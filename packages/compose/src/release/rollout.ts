@@ -6,6 +6,7 @@ import {
   deploymentActive,
   type Evaluation,
   findGroup,
+  hasEndedInPart,
   isCanary,
   type Job,
   restartsOf,
@@ -41,6 +42,7 @@ import {
 } from "./groups.js";
 import { lastWorking, removedGroups, versionsUpTo } from "./history.js";
 import type { Step } from "./model.js";
+import { mayEndInPart } from "./partial-end.js";
 import { earlyPromotion } from "./promotion.js";
 import { keepsRelapsing, trackRelapses } from "./relapses.js";
 import { obstacleOf, PLACEMENT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
@@ -49,6 +51,8 @@ const CRASHES_MAX = 3;
 const SLOW_STOP_MS = 5000;
 /** How long after the others have started a service may still crash. At its first start, they may need time. */
 const CRASH_PATIENCE_MS = { release: 10_000, firstStart: 45_000 };
+/** Older servers do not end the deployment of a release that is healthy in part. */
+const PARTIAL_END_PATIENCE_MS = 15_000;
 /** Bounds the wait where no deployment's deadline does. */
 const PATIENCE_MAX_MS = 600_000;
 
@@ -183,13 +187,16 @@ class Rollout {
       watch.showProgress("slow stop", `Waiting for an old copy to stop (${delay})`);
   }
 
-  /** The deployment is awaited, because its success makes the version stable. One that cannot succeed is not. */
+  /** The deployment is awaited, because its success makes the version stable. The servers end one that cannot. */
   #conclude(): Verdict | Step {
     const { watch, version } = this;
     const unfinished = version.TaskGroups.filter((group) => !this.#isComplete(group));
     const down = unfinished.filter(({ Name }) => lacksCopies(watch.main, Name));
-    const isOverdue = watch.lastedMs("others", unfinished.length > 0) > UNHEALTHY_PATIENCE_MIN_MS;
+    const hasWaited = watch.lastedMs("others", unfinished.length > 0) > UNHEALTHY_PATIENCE_MIN_MS;
+    const isOverdue = hasWaited || hasEndedInPart(deploymentOf(watch.main, version));
     if (this.#isDeploying && down.length === 0 && !isOverdue) return WAIT;
+    const isEnding = mayEndInPart(watch.main);
+    if (watch.lastedMs("partial end", isEnding) < PARTIAL_END_PATIENCE_MS && isEnding) return WAIT;
     // A copy that keeps crashing runs for a moment after each restart.
     const isCrashing = (group: TaskGroup): boolean =>
       down.length > 0 && this.#copies(group).some((copy) => copy.CrashingUntil && !isHealthy(copy));

@@ -1,8 +1,10 @@
-import { reasonToFail, type WatchMemory } from "@steppe/compose/servers";
+import { followsPartialRelease, groupsLeftOut, reasonToFail, type WatchMemory } from "@steppe/compose/servers";
+import { timestampNs } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
-import { type Deployment, DeploymentStatus, PROJECT_META } from "@steppe/structs";
+import { type Deployment, DeploymentStatus, DeploymentStatusDescription, PROJECT_META } from "@steppe/structs";
 
 import { failDeployment } from "../deployments/deployment-failure.js";
+import { deploymentEvaluation } from "../deployments/deployment-progress.js";
 import { composeReleaseOf } from "../deployments/deployment-rollback.js";
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
@@ -12,8 +14,8 @@ const POLL_MS = 1000;
 
 /**
  * Judges the releases of Compose projects, and their reverts, by the rules of `job run`, which may have been killed or
- * detached. It fails the deployment of a broken one, minutes before its deadline would. A key is the ID of a running
- * deployment.
+ * detached. It fails the deployment of a broken one, minutes before its deadline would, and ends that of one that is
+ * healthy in part. A key is the ID of a running deployment.
  */
 export class ReleaseWatcher implements Reconciler {
   readonly name = "compose-releases";
@@ -49,7 +51,13 @@ export class ReleaseWatcher implements Reconciler {
     const own = this.#memories.get(id) ?? {};
     this.#memories.delete(id);
     const deployment = state.get("deployments", id);
-    const release = deployment?.Status === DeploymentStatus.running && composeReleaseOf(state, deployment);
+    if (deployment?.Status !== DeploymentStatus.running) return;
+    const partial = composeReleaseOf(state, deployment, followsPartialRelease);
+    if (partial) {
+      run.enqueue(id, POLL_MS);
+      return await this.#endWithout(deployment, groupsLeftOut(partial));
+    }
+    const release = composeReleaseOf(state, deployment);
     if (!release) return;
     run.enqueue(id, POLL_MS);
     // Nodes that cannot reach the servers cannot report their progress.
@@ -57,5 +65,15 @@ export class ReleaseWatcher implements Reconciler {
     this.#memories.set(id, own);
     const reason = reasonToFail(release, { watchedMs: clock.monotonicMs(), own });
     if (reason !== undefined) await failDeployment(this.context, deployment, `Failed because ${reason}`);
+  }
+
+  async #endWithout(deployment: Deployment, groups: readonly string[]): Promise<void> {
+    if (groups.length === 0) return;
+    const StatusDescription = `${DeploymentStatusDescription.endedInPart} ${groups.join(", ")}`;
+    await this.context.propose("deploymentStatusUpdate", {
+      update: { DeploymentID: deployment.ID, Status: DeploymentStatus.cancelled, StatusDescription },
+      evaluation: deploymentEvaluation(this.context, deployment),
+      nowNs: timestampNs(this.context.clock.nowMs()),
+    });
   }
 }

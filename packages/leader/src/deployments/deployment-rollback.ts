@@ -111,19 +111,24 @@ function lostName(view: ReadView, next: Job, current: Job): string | undefined {
   return lost === undefined ? domainConflict(view, next)?.message : `another namespace has the service name ${lost}`;
 }
 
-/** The rows of the deployment's job, if it rolls out the current version, a Compose release or its revert. */
+/**
+ * The rows of the deployment's job, if it rolls out the current version and that `isWanted`: by default a Compose
+ * release or its revert.
+ */
 export function composeReleaseOf(
   view: ReadView,
   { Namespace, JobID, JobVersion, JobCreateIndex }: Deployment,
+  isWanted = ({ versions }: Pick<ObservedJob, "versions" | "deployments">): boolean => isWatched(versions),
 ): ObservedJob | undefined {
   const key = jobKey(Namespace, JobID);
   const job = view.get("jobs", key);
   if (!job || job.Stop || job.Version !== JobVersion || job.CreateIndex !== JobCreateIndex) return undefined;
   const versions = versionsOf(view, key);
-  if (!isWatched(versions)) return undefined;
+  const deployments = view.byIndex("deployments", "byJob", key).toSorted((a, b) => b.CreateIndex - a.CreateIndex);
+  if (!isWanted({ versions, deployments })) return undefined;
   return {
     versions,
-    deployments: view.byIndex("deployments", "byJob", key).toSorted((a, b) => b.CreateIndex - a.CreateIndex),
+    deployments,
     allocations: view
       .byIndex("allocations", "byJob", key)
       .filter((alloc) => alloc.Job.CreateIndex === job.CreateIndex)

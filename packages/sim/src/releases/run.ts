@@ -145,6 +145,7 @@ class Team {
       end = await this.#command.run(file, () => undefined);
     }
     site.story.tell(`  the command ends: ${end}`);
+    if (end === 0) this.#requireEndedDeployment();
     if (losesNode) await this.#awaitServers().then(() => this.#setStorageNode("up"));
     if (end !== "refused" || !isRefused) await this.#judge(end, file, { before, losesNode });
     if (hasNewPassword && wasSound) await this.#requirePassword();
@@ -164,6 +165,14 @@ class Team {
     const target = this.#proven;
     this.#proven = { file, version: this.#version, number };
     if (rollback && target) await this.#rollBack(target, this.#proven, rollback);
+  }
+
+  /** Canaries of a service that is down still need their deployment. */
+  #requireEndedDeployment(): void {
+    const { view, story } = this.site;
+    const active = view.byIndex("deployments", "byJob", jobKey("default", PROJECT)).find(deploymentActive);
+    if (active && !Object.values(active.TaskGroups).some((group) => group.DesiredCanaries > 0 && !group.Promoted))
+      story.broken("a release that has succeeded is finished", `version ${active.JobVersion} is still being deployed`);
   }
 
   /** The team needs a database that runs for this. The manual promises nothing for one that the file renames. */

@@ -115,6 +115,8 @@ export const DeploymentStatusDescription = {
   successful: "Deployment completed successfully",
   stoppedJob: "Cancelled because job is stopped",
   newerJob: "Cancelled due to newer version of job",
+  /** The names of the groups that are not healthy follow. */
+  endedInPart: "Finished, except for",
   failedAllocations: "Failed due to unhealthy allocations",
   progressDeadline: "Failed due to progress deadline",
   pending: "Deployment is pending, waiting for peer region",
@@ -127,6 +129,11 @@ export const DeploymentStatusDescription = {
 /** Whether the servers registered another version when the deployment failed. Only its description records that. */
 export const wasReverted = ({ StatusDescription }: Pick<Deployment, "StatusDescription">): boolean =>
   / - rolling (back|forward) to /.test(StatusDescription);
+
+/** Whether the servers have ended a Compose project's deployment without the unchanged services that were down. */
+export const hasEndedInPart = (deployment: Pick<Deployment, "Status" | "StatusDescription"> | undefined): boolean =>
+  deployment?.Status === DeploymentStatus.cancelled &&
+  deployment.StatusDescription.startsWith(DeploymentStatusDescription.endedInPart);
 
 /** A running deployment's description. The argument has the `AutoPromote` setting of each group with canaries. */
 export function runningDescription(autoPromotes: readonly boolean[]): string {

@@ -4,6 +4,7 @@ import type { AllocMetric, AwaitedJob, Evaluation } from "@steppe/structs";
 import { failureReason, isServing } from "@steppe/structs/outcomes";
 import {
   deploymentActive,
+  hasEndedInPart,
   isHeldUpByRegion,
   RESERVED_BY_NODE,
   terminalStatus,
@@ -221,7 +222,7 @@ function monitorDeployment(
     out.line(`==> ${nowText()}: Deployment "${idText(id, verbose)}" finished with status "${deployment.Status}"`);
     out.line();
     printDeployment(invocation, deployment);
-    if (deployment.Status === "successful") return DONE;
+    if (deployment.Status === "successful" || hasEndedInPart(deployment)) return DONE;
     out.line();
     const all = await api.request("listJobAllocations", byId(jobOf(deployment))).catch(() => []);
     return explainFailure(deployment, deployment.Status === "failed" ? await readAllocations() : [], all);

@@ -1,0 +1,80 @@
+import { afterEach, beforeEach, expect, test } from "@jest/globals";
+import type { Allocation, Job } from "@steppe/structs";
+
+import { ManualClock } from "../../../shared/test/manual-clock.js";
+import { LeaderLoops } from "../../src/leader-loops.js";
+import { makeJob, TestLeader } from "../fixtures.js";
+
+let clock: ManualClock;
+let leader: TestLeader;
+let loops: LeaderLoops;
+beforeEach(() => {
+  clock = new ManualClock();
+  leader = new TestLeader(clock);
+  loops = new LeaderLoops(leader, { failoverHeartbeatTTLMs: 3600e3 });
+  leader.addNode();
+  loops.start();
+});
+afterEach(() => loops.stop());
+
+const UPDATE = { MaxParallel: 9, MinHealthyTime: 1e8, HealthyDeadline: 300e9, ProgressDeadline: 600e9 };
+const RELEASE = { Released: ["api", "web"], DownBefore: ["web"] };
+
+function project({ api = 1, web = 1, apiCount = 1, webCount = 1, Canary = 0 }, ComposeRelease?: object): Job {
+  const versionOf = (image: number, count: number): Job =>
+    makeJob({ count, group: { Update: { ...UPDATE, Canary } }, task: { Config: { command: `/bin/v${image}` } } });
+  const TaskGroups = [
+    { ...versionOf(api, apiCount).TaskGroups[0], Name: "api" },
+    { ...versionOf(web, webCount).TaskGroups[0], Name: "web" },
+  ];
+  return { ...makeJob(), Meta: { compose_project: "web" }, TaskGroups, ...(ComposeRelease && { ComposeRelease }) };
+}
+
+const latest = () => [...leader.state.scanIndex("deployments", "byCreate")].at(-1);
+const copiesOf = (group: string): Allocation[] =>
+  leader.live(project({})).filter(({ TaskGroup }) => TaskGroup === group);
+
+async function run(job: Job, ...healthyGroups: string[]): Promise<void> {
+  leader.register(job);
+  await clock.pass(1000);
+  leader.report(healthyGroups.flatMap(copiesOf), "running", true);
+  await clock.pass(3000);
+}
+
+/** A release of `api` while the checks of `web` fail, and the version with which the command accepts it. */
+async function releaseInPart(): Promise<void> {
+  await run(project({}), "api", "web");
+  await run(project({ api: 2 }, RELEASE), "api");
+  expect(latest()).toMatchObject({ JobVersion: 1, Status: "running" });
+  await run(project({ api: 2 }), "api");
+}
+
+const ENDED = { Status: "cancelled", StatusDescription: "Finished, except for web" };
+
+test("the deployment of a release that is healthy in part ends, and does not make its version stable", async () => {
+  await releaseInPart();
+  expect(latest()).toMatchObject({ JobVersion: 2, ...ENDED });
+  expect(leader.state.get("jobs", "default\0web")?.Stable).toBe(false);
+});
+
+test("so does that of a new count after it, once the new copies are healthy", async () => {
+  await releaseInPart();
+  await run(project({ api: 2, apiCount: 2 }));
+  expect(latest()).toMatchObject({ JobVersion: 3, Status: "running" });
+  leader.report(copiesOf("api"), "running", true);
+  await clock.pass(3000);
+  expect(latest()).toMatchObject({ JobVersion: 3, ...ENDED });
+});
+
+test("a new count of the service that is down has to become healthy", async () => {
+  await releaseInPart();
+  await run(project({ api: 2, webCount: 2 }), "api");
+  expect(latest()).toMatchObject({ JobVersion: 3, Status: "running" });
+});
+
+test("a deployment goes on while the service that is down has canaries, because only it can promote them", async () => {
+  await run(project({ Canary: 1 }), "api", "web");
+  await run(project({ web: 2, Canary: 1 }, RELEASE), "api");
+  await run(project({ web: 2, Canary: 1 }), "api");
+  expect(latest()).toMatchObject({ JobVersion: 2, Status: "running" });
+});
