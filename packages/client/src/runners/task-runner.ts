@@ -24,6 +24,7 @@ import { applyChangeMode } from "./change-mode.js";
 import { awaitEngine, findHandle } from "./engine-wait.js";
 import { failedStart, type RestartDecision, RestartTracker } from "./restart-tracker.js";
 import { recordLogTimes, rotateLogs } from "./task-log-files.js";
+import { isSuccess, withinRun } from "./task-exit.js";
 import { logTaskEvent } from "./task-log.js";
 import type { TaskRunnerOptions } from "./task-runner-options.js";
 import { TaskSetup } from "./task-setup.js";
@@ -263,8 +264,8 @@ export class TaskRunner {
     const { handle: known, ended, stopping, lost } = this.#stored;
     const isKnown = !handle || isDeepStrictEqual(handle.state, known);
     // The earlier agent may have died between starting the task and recording that.
-    if (handle && !isKnown)
-      this.#recordStart(handle, { lost: lost === true && handle.hadExited, ...(stopping === "kill" && { stopping }) });
+    const kept = { lost: lost === true && handle?.hadExited, ...(stopping === "kill" && { stopping }) };
+    if (handle && !isKnown) this.#recordStart(handle, kept, handle.startedAtMs);
     if (known && isKnown && ended) {
       await handle?.detach();
       await this.#dispose(handle);
@@ -384,14 +385,16 @@ export class TaskRunner {
     rotateLogs(this.#options, this.#key, this.#setup.task, handle);
   }
 
-  #recordStart({ state: handle }: TaskHandle, kept: Pick<StoredTask, "stopping" | "lost"> = {}): void {
-    const state = { State: TaskStateName.running, StartedAt: this.#now(), FinishedAt: null };
+  #recordStart({ state: handle }: TaskHandle, kept: Pick<StoredTask, "stopping" | "lost"> = {}, atMs?: number): void {
+    const startedAtMs = atMs && Math.min(atMs, this.#options.clock.nowMs());
+    const state = { State: TaskStateName.running, StartedAt: this.#timestamp(startedAtMs), FinishedAt: null };
     const cleared = { stopping: undefined, killAt: undefined, exit: undefined, lost: undefined, restartAt: undefined };
-    this.#change({ ...cleared, ...kept, state, handle, ended: false }, events.started());
+    this.#change({ ...cleared, ...kept, state, handle, ended: false }, events.started(startedAtMs));
   }
 
-  async #recordExit(handle: TaskHandle | undefined, exit: ExitResult): Promise<void> {
+  async #recordExit(handle: TaskHandle | undefined, reported: ExitResult): Promise<void> {
     const { stopping } = this.#stored;
+    let exit = withinRun(reported, this.state, this.#options.clock.nowMs());
     if (stopping === "shutdown" || (this.#isHalted && stopping !== "kill"))
       return await this.#recordLoss(handle, events.terminated(exit));
     if (exit.isInterrupted) return await this.#recordLoss(handle, events.engineStopped());
@@ -447,7 +450,7 @@ export class TaskRunner {
     if (decision.kind === "done") return this.#die({}, cause);
     if (decision.kind === "fail") return this.#die({ Failed: true }, cause, events.notRestarting(decision.reason));
     const { delayMs, reason } = decision;
-    const state = { State: TaskStateName.pending, Restarts: this.state.Restarts + 1, LastRestart: this.#now() };
+    const state = { State: TaskStateName.pending, Restarts: this.state.Restarts + 1, LastRestart: this.#timestamp() };
     const restartAt = deadlineIn(this.#options.clock, delayMs);
     const next = { state, restartAt, attempts: this.#restarts.attempts, stopping: undefined, exit: undefined };
     this.#change(next, cause, events.restarting(reason, Math.round(delayMs * NS_PER_MS)));
@@ -460,7 +463,7 @@ export class TaskRunner {
   }
 
   #die(outcome: Partial<TaskState>, ...drafts: (events.EventDraft | undefined)[]): void {
-    const state = { FinishedAt: this.#now(), ...outcome, State: TaskStateName.dead };
+    const state = { FinishedAt: this.#timestamp(this.#stored.exit?.exitedAtMs), ...outcome, State: TaskStateName.dead };
     this.#change({ state, exit: undefined, lost: undefined }, ...drafts);
   }
 
@@ -486,13 +489,11 @@ export class TaskRunner {
     return `${this.#options.allocation.ID}/${this.name}`;
   }
 
-  #now(): string {
-    return new Date(this.#options.clock.nowMs()).toISOString();
+  #timestamp(timeMs = this.#options.clock.nowMs()): string {
+    return new Date(timeMs).toISOString();
   }
 
   #fields(more: object): Record<string, unknown> {
     return { allocation: this.#options.allocation.ID, task: this.name, ...more };
   }
 }
-
-const isSuccess = ({ exitCode, signal, message }: ExitResult): boolean => exitCode === 0 && signal === 0 && !message;

@@ -1,5 +1,5 @@
 import type { ExitResult } from "@steppe/drivers";
-import { type Clock, formatDuration, nowNs } from "@steppe/shared";
+import { type Clock, formatDuration, nowNs, timestampNs } from "@steppe/shared";
 import {
   ENGINE_WAIT_EVENT,
   DATABASE_WAIT_EVENT,
@@ -38,11 +38,11 @@ const EMPTY_EVENT: TaskEvent = {
   GenericSource: "",
 };
 
-/** The fields that are specific to an event. The time and the remaining fields are filled in when it is recorded. */
-export type EventDraft = Partial<Omit<TaskEvent, "Time">> & { Type: string; DisplayMessage: string };
+/** The fields that are specific to an event. The others, and by default the time, are filled in when it is recorded. */
+export type EventDraft = Partial<TaskEvent> & { Type: string; DisplayMessage: string };
 
 export function taskEvent(draft: EventDraft, clock: Clock): TaskEvent {
-  return { ...EMPTY_EVENT, ...draft, Details: draft.Details ?? {}, Time: nowNs(clock) };
+  return { ...EMPTY_EVENT, ...draft, Details: draft.Details ?? {}, Time: draft.Time ?? nowNs(clock) };
 }
 
 export const received = (): EventDraft => ({ Type: "Received", DisplayMessage: "Task received by client" });
@@ -152,7 +152,15 @@ export const hookFailure = (hook: string, reason: string): EventDraft => {
   return { Type: "Task hook failed", Message: message, DisplayMessage: message, Details: { message } };
 };
 
-export const started = (): EventDraft => ({ Type: "Started", DisplayMessage: "Task started by client" });
+/** For what has happened while no agent ran. */
+const backdated = (timeMs: number | undefined): Partial<TaskEvent> =>
+  timeMs === undefined ? {} : { Time: timestampNs(timeMs) };
+
+export const started = (atMs?: number): EventDraft => ({
+  Type: "Started",
+  DisplayMessage: "Task started by client",
+  ...backdated(atMs),
+});
 
 export const driverFailure = (text: string): EventDraft => ({
   Type: "Driver Failure",
@@ -200,6 +208,7 @@ export function terminated(exit: ExitResult): EventDraft {
   if (exit.message) parts.push(`Exit Message: ${JSON.stringify(exit.message)}`);
   return {
     Type: "Terminated",
+    ...backdated(exit.exitedAtMs),
     Message: exit.message ?? "",
     DisplayMessage: parts.join(", "),
     ExitCode: exit.exitCode,

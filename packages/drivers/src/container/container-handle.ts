@@ -15,7 +15,7 @@ import { errors } from "../contract/errors.js";
 import { type Engine, engineStatus } from "../engine/engine.js";
 import { startContainerExec } from "./container-exec.js";
 import { type ContainerRecord, hasProcessEnded, wasStoppedByEngine } from "./container-record.js";
-import { containerLocation, type ContainerState, inspectContainer } from "./containers.js";
+import { containerLocation, type ContainerState, engineTimeMs, inspectContainer } from "./containers.js";
 import { healthcheckCommand, type ImageDetails, inspectImage } from "./image-details.js";
 import type { LogCopy } from "./log-copy.js";
 
@@ -32,6 +32,9 @@ interface HandleOptions {
   readonly user: string;
   readonly record: Promise<ContainerRecord | undefined> | undefined;
   readonly hadExited: boolean;
+  readonly startedAtMs: number | undefined;
+  /** An earlier agent has started the container. */
+  readonly isRecovered: boolean;
   /** Asked after an exit with 0, whether that ends the task for good. */
   readonly isFinished?: (() => Promise<boolean>) | undefined;
   readonly copy: LogCopy | undefined;
@@ -47,6 +50,7 @@ export class ContainerHandle implements TaskHandle {
   readonly state: HandleState;
   readonly address: string;
   readonly hadExited: boolean;
+  readonly startedAtMs: number | undefined;
   readonly #options: HandleOptions;
   readonly #stop = new AbortController();
   readonly #exited: Promise<ExitResult>;
@@ -62,6 +66,7 @@ export class ContainerHandle implements TaskHandle {
     this.state = { containerId: options.id };
     this.address = options.address;
     this.hadExited = options.hadExited;
+    this.startedAtMs = options.startedAtMs;
     this.#exited = this.#watch();
   }
 
@@ -202,7 +207,8 @@ export class ContainerHandle implements TaskHandle {
         await copy?.finish(OUTPUT_DRAIN_MS);
         if (await wasStoppedByEngine(engine, record, hasLostEngine)) return { ...exitOf(state), isInterrupted: true };
         const isFinal = state.ExitCode === 0 && !hasLostEngine && (await isFinished?.());
-        return { ...exitOf(state), ...(isFinal && { isFinal }) };
+        const exitedAtMs = this.hadExited && this.#options.isRecovered ? engineTimeMs(state.FinishedAt) : undefined;
+        return { ...exitOf(state), ...(isFinal && { isFinal }), ...(exitedAtMs && { exitedAtMs }) };
       } catch (error) {
         if (signal.aborted) break;
         if (engineStatus(error) === 404) return REMOVED;

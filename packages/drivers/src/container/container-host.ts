@@ -24,6 +24,7 @@ import {
   containerLocation,
   containerName,
   type ContainerState,
+  engineTimeMs,
   inspectContainer,
   isUnstarted,
   OWNER_LABEL,
@@ -106,6 +107,7 @@ interface StartedContainer {
   readonly found: ContainerState | undefined;
   /** From `engineRun`. */
   readonly run: string | undefined;
+  readonly isRecovered?: boolean;
 }
 
 interface ListedVolume {
@@ -230,7 +232,8 @@ export class ContainerHost {
     }
     await this.#limit(found, task);
     const run = await runOfRecovered(engine, found, runBefore);
-    return this.#handle(engine, { id: found.Id, terminal: found.Config.Tty ?? false, found, run }, task, options);
+    const terminal = found.Config.Tty ?? false;
+    return this.#handle(engine, { id: found.Id, terminal, found, run, isRecovered: true }, task, options);
   }
 
   /** See `Driver.seesMounts`. An engine in another mount namespace sees only the mounts that propagate to it. */
@@ -368,7 +371,7 @@ export class ContainerHost {
 
   #handle(
     engine: Engine,
-    { id, terminal, found, run }: StartedContainer,
+    { id, terminal, found, run, isRecovered = false }: StartedContainer,
     task: TaskConfig,
     { advertiseIPv6, endsOnSuccess }: ContainerOptions,
   ): TaskHandle {
@@ -388,7 +391,8 @@ export class ContainerHost {
     const isFinished = endsOnSuccess ? () => hasNetwork(engine, task) : undefined;
     const record = found && ensureRecord(engine, found, stateDirectory, run);
     const options = { engine, id, record, address, user, hadExited, isFinished, copy, storage, dispose };
-    return new ContainerHandle({ ...options, pid: found?.State.Pid ?? 0, clock, logger });
+    const startedAtMs = engineTimeMs(found?.State.StartedAt);
+    return new ContainerHandle({ ...options, pid: found?.State.Pid ?? 0, startedAtMs, isRecovered, clock, logger });
   }
 
   /** Removes an exited container, or defers that while others use its namespaces. Retries the deferred removals. */

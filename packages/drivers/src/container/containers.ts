@@ -29,6 +29,7 @@ export interface ContainerState {
     readonly OOMKilled?: boolean;
     readonly ExitCode: number;
     readonly StartedAt?: string;
+    readonly FinishedAt?: string;
     readonly Error?: string;
     /** The PID of the container's first process, on the engine's host. */
     readonly Pid?: number;
@@ -42,6 +43,12 @@ export interface ContainerState {
 export function addressOf({ NetworkSettings: settings = {} }: ContainerState, field: keyof Addresses): string {
   const networks = Object.values(settings.Networks ?? {});
   return [settings, ...networks].map((addresses) => addresses[field]).find(Boolean) ?? "";
+}
+
+/** A container's `StartedAt` or `FinishedAt`. An engine gives the year 1 for what has not happened. */
+export function engineTimeMs(text: string | undefined): number | undefined {
+  const timeMs = Date.parse(text ?? "");
+  return timeMs > 0 ? timeMs : undefined;
 }
 
 /** The container was created, and has never run. Podman has a second word for that. */

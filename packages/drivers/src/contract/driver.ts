@@ -17,6 +17,8 @@ export interface ExitResult {
   isFinal?: boolean;
   /** The task's engine has stopped it, so its exit code says nothing about its work. */
   isInterrupted?: boolean;
+  /** When a task has exited that `Driver.recover` found ended. Otherwise the agent's own time is as good. */
+  exitedAtMs?: number | undefined;
 }
 
 /** The directories of one task. */
@@ -223,6 +225,8 @@ export interface TaskHandle {
   readonly needsLogRotation?: boolean;
   /** `Driver.recover` found that the task had exited. */
   readonly hadExited?: boolean;
+  /** When a recovered task has started, for an agent that has no record of that. */
+  readonly startedAtMs?: number | undefined;
   /** Resolves when the task has exited. Never rejects. Stays pending forever after `detach`. */
   wait(): Promise<ExitResult>;
   /** Resolves if the process has ended while its engine does not respond. `wait` then waits for the engine. */

@@ -17,7 +17,14 @@ import { errors } from "../contract/errors.js";
 import { findSupervised } from "./find-supervised.js";
 import { processUsage } from "./process-usage.js";
 import { signalTask } from "./signals.js";
-import { hasPipes, isSupervising, readSupervisor, startSupervisor, type SupervisedCommand } from "./supervisor.js";
+import {
+  hasPipes,
+  isSupervising,
+  readSupervisor,
+  recordedAtMs,
+  startSupervisor,
+  type SupervisedCommand,
+} from "./supervisor.js";
 
 /** The poll interval for a recovered task, whose supervisor is not a child process and so raises no exit event. */
 const POLL_INTERVAL_MS = 250;
@@ -68,7 +75,9 @@ export async function recoverSupervised(
   watcher.start(POLL_INTERVAL_MS, hadExited ? undefined : found.supervisor);
   watcher.poll();
   const needsLogRotation = !(await hasPipes(directory));
-  return new SupervisedHandle(found.task, watcher, options, { needsLogRotation, hadExited });
+  const startedAtMs = await recordedAtMs(directory, "task");
+  const exitedAtMs = hadExited ? await recordedAtMs(directory, "exit") : undefined;
+  return new SupervisedHandle(found.task, watcher, options, { needsLogRotation, hadExited, startedAtMs, exitedAtMs });
 }
 
 /** Detects a task's exit from the files in its supervisor's directory. */
@@ -153,11 +162,21 @@ function exitResult(exitCode: number): ExitResult {
   return { exitCode, signal, oomKilled: false };
 }
 
+/** What the supervisor's files have said when the handle was made. */
+interface FoundTask {
+  readonly needsLogRotation: boolean;
+  readonly hadExited: boolean;
+  readonly startedAtMs?: number | undefined;
+  readonly exitedAtMs?: number | undefined;
+}
+
 class SupervisedHandle implements TaskHandle {
   readonly state: HandleState;
   readonly location: TaskLocation;
   readonly needsLogRotation: boolean;
   readonly hadExited: boolean;
+  readonly startedAtMs: number | undefined;
+  readonly #exitedAtMs: number | undefined;
   readonly #identity: ProcessIdentity;
   readonly #watcher: ExitWatcher;
   readonly #options: SupervisedOptions;
@@ -165,14 +184,11 @@ class SupervisedHandle implements TaskHandle {
   readonly #commands = new Set<ExecProcess>();
   #sentSigkill = false;
 
-  constructor(
-    identity: ProcessIdentity,
-    watcher: ExitWatcher,
-    options: SupervisedOptions,
-    found: { needsLogRotation: boolean; hadExited: boolean },
-  ) {
+  constructor(identity: ProcessIdentity, watcher: ExitWatcher, options: SupervisedOptions, found: FoundTask) {
     this.needsLogRotation = found.needsLogRotation;
     this.hadExited = found.hadExited;
+    this.startedAtMs = found.startedAtMs;
+    this.#exitedAtMs = found.exitedAtMs;
     this.state = { ...identity };
     this.location = { process: identity };
     this.#identity = identity;
@@ -181,7 +197,7 @@ class SupervisedHandle implements TaskHandle {
   }
 
   async wait(): Promise<ExitResult> {
-    const result = await this.#watcher.exited;
+    const result = { ...(await this.#watcher.exited), ...(this.hadExited && { exitedAtMs: this.#exitedAtMs }) };
     for (const command of this.#commands) command.kill();
     // The kernel counts every process of the cgroup, also a child whose death the task has survived.
     if (result.signal !== os.constants.signals.SIGKILL || this.#sentSigkill) return result;

@@ -1,5 +1,5 @@
 import { spawn } from "node:child_process";
-import { access, chown, type FileHandle, mkdir, rm, writeFile } from "node:fs/promises";
+import { access, chown, type FileHandle, lstat, mkdir, rm, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
 import {
@@ -206,6 +206,14 @@ export async function readSupervisor(directory: string): Promise<SupervisorState
     task: identity(task),
     exitCode: exit !== undefined && /^ *\d+\n/.test(exit) ? Number.parseInt(exit, 10) : undefined,
   };
+}
+
+/** When the task has started or exited, by the file that records it. Undefined if that file is missing. */
+export function recordedAtMs(directory: string, file: "task" | "exit"): Promise<number | undefined> {
+  return lstat(path.join(directory, file)).then(
+    ({ mtimeMs }) => Math.floor(mtimeMs),
+    () => undefined,
+  );
 }
 
 /** Whether the supervisor copies the task's output. The tasks of earlier releases write directly to their log files. */

@@ -42,6 +42,7 @@ export function guestHandle(qemu: TaskHandle, task: TaskConfig, clock: Clock, lo
     state: qemu.state,
     location: qemu.location,
     hadExited: qemu.hadExited === true,
+    startedAtMs: qemu.startedAtMs,
     wait: () => qemu.wait(),
     kill: (signal, timeoutMs) => (isGraceful ? shutDown(signal, timeoutMs) : qemu.kill(signal, timeoutMs)),
     signal: () => Promise.reject(errors.guestSignal()),

@@ -50,3 +50,19 @@ test.each([
   const handle = new ContainerHandle({ engine: { json }, id: "id", record, clock: new ManualClock() });
   expect(await handle.isRunning()).toBe(isRunning);
 });
+
+test.each([
+  ["before it was recovered", true, "2026-03-01T10:00:07.123456789Z", Date.UTC(2026, 2, 1, 10, 0, 7, 123)],
+  ["at a time that the engine has not recorded", true, "0001-01-01T00:00:00Z", undefined],
+  ["right after this agent has started it", false, "2026-03-01T10:00:07Z", undefined],
+])("the time of a container that has exited %s", async (_name, isRecovered, FinishedAt, expectedMs) => {
+  const json = () => Promise.resolve({ State: { Running: false, ExitCode: 0, FinishedAt } });
+  const handle = new ContainerHandle({
+    engine: { json },
+    id: "id",
+    hadExited: true,
+    isRecovered,
+    clock: new ManualClock(),
+  });
+  expect((await handle.wait()).exitedAtMs).toBe(expectedMs);
+});

@@ -167,6 +167,7 @@ withEngine("a container engine", () => {
     await again?.detach();
     const third = await newDriver().recover(undefined, task);
     expect(await third?.wait()).toMatchObject({ exitCode: 9 });
+    expect((await third?.wait())?.exitedAtMs).toBeGreaterThan(third?.startedAtMs ?? Infinity);
     await third?.dispose?.();
     expect(await newDriver().recover(undefined, task)).toBeUndefined();
     expect(await newDriver().recover(handle.state, task)).toBeUndefined();
