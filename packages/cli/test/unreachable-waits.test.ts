@@ -135,6 +135,10 @@ describe("job promote, when its patience has run out", () => {
   const WITHOUT_ENGINE = { Status: "ready", Drivers: { docker: { Detected: true, Healthy: false } } };
   const STILL_RUNS = { code: 2, text: expect.stringContaining('1 old allocation(s) of job "web" still run') };
   const REPORTED = { code: 0, text: expect.stringContaining("an older version may still run on node-1") };
+  const WITH_WAY_OUT = {
+    code: 0,
+    text: expect.stringMatching(/may still run on node-1.*node returns.*cluster remove node-1.*\/purge/s),
+  };
   const SILENT = { code: 0, text: expect.not.stringMatching(/may still run|does not respond/) };
   afterEach(() => void jest.restoreAllMocks());
 
@@ -145,6 +149,7 @@ describe("job promote, when its patience has run out", () => {
     ["is being moved", { ...stopped("running"), DesiredTransition: { Migrate: true } }, "ready", SILENT],
     ["is unknown", stopped("unknown"), "disconnected", REPORTED],
     ["is lost", stopped("lost"), "down", REPORTED],
+    ["is lost before its node has reported anything", { ...stopped("lost"), TaskStates: null }, "down", WITH_WAY_OUT],
     ["was lost on a node that has returned", stopped("lost"), "ready", SILENT],
     ["is lost, and has the same version", { ...stopped("lost"), JobVersion: 1 }, "down", SILENT],
   ])("with an old copy that %s", async (_name, copy, Status, expected) => {

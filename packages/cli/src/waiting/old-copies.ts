@@ -5,7 +5,7 @@ import { AllocClientStatus, isStopping, isUnreachableNode, wasInterrupted } from
 
 import type { Invocation } from "../invocation.js";
 import { byId, type NamespacedId } from "../request.js";
-import { findLostThatMayRun, findNode } from "./unreachable.js";
+import { findLostThatMayRun, findNode, isUnreachable, removalAdvice } from "./unreachable.js";
 import { commandFor, DONE, PATIENCE_MS, unfinished, type Verdict } from "./verdict.js";
 import { wait, waitingFor } from "./wait.js";
 
@@ -60,8 +60,13 @@ async function noteCopiesLeft(
   const [node, ...others] = new Set(left.map(({ NodeName }) => NodeName));
   if (node === undefined) return;
   const where = others.length > 0 ? `${node} and ${others.length} more node(s)` : node;
-  invocation.note(
+  const warning =
     `Warning: ${left.length} allocation(s) of an older version may still run on ${where}, which this release cannot reach. ` +
-      `If that version must not run, switch the machine off: see \`steppe node status ${node}\``,
-  );
+    `If that version must not run, switch the machine off: see \`steppe node status ${node}\``;
+  // The servers cannot tell a machine that is off from one that is cut off, nor whether a pending copy has started.
+  const absent = left.find(isUnreachable);
+  const wayOut = absent
+    ? ["Releases repeat this warning until the node returns or is removed", ...removalAdvice(absent)]
+    : [];
+  invocation.note([warning, ...wayOut].join("\n    "));
 }

@@ -19,19 +19,21 @@ export const isUnreachable = ({ ClientStatus }: AllocationFacts): boolean =>
 export function judgeUnreachable(left: readonly AllocationFacts[], outcome?: string): Verdict | undefined {
   const [first] = left;
   if (!first || !left.every(isUnreachable)) return undefined;
-  const { Name, NodeName, NodeID } = first;
+  const { Name, NodeName } = first;
   const others = left.length > 1 ? `, and so may ${left.length - 1} more` : "";
   const onReturn = terminalStatus(first)
     ? "It stops when the node returns"
     : "When the node has returned, run the command again";
-  const next = [
-    `${onReturn}: see \`steppe node status ${NodeName}\``,
-    `If the machine is gone for good, switch it off, and remove it with \`steppe cluster remove ${NodeName}\``,
-    `If \`steppe cluster machines\` does not list it, use \`steppe operator api -X PUT /v1/node/${NodeID}/purge\``,
-  ];
+  const next = [`${onReturn}: see \`steppe node status ${NodeName}\``, ...removalAdvice(first)];
   const text = `${Name} may still run, because its node does not respond${others}`;
   return unfinished(outcome ? `${text}. ${outcome}` : text, next.join("\n    "));
 }
+
+/** How an operator tells the servers that a node runs nothing any more, one sentence for each line. */
+export const removalAdvice = ({ NodeName, NodeID }: Pick<AllocationFacts, "NodeName" | "NodeID">): string[] => [
+  `If the machine is gone for good, switch it off, and remove it with \`steppe cluster remove ${NodeName}\``,
+  `If \`steppe cluster machines\` does not list it, use \`steppe operator api -X PUT /v1/node/${NodeID}/purge\``,
+];
 
 /** Undefined if the node has been removed. */
 export const findNode = ({ api }: Invocation, id: string): Promise<Node | "denied" | undefined> =>
