@@ -1,4 +1,6 @@
 // test/release/compose/daily-commands.test.ts has real containers, but its only agent is also the server.
+import { createHash } from "node:crypto";
+
 import { expect, test } from "@jest/globals";
 import { AWAITING_ATTACH, canonicalizeJob, decodeJob } from "@steppe/structs";
 
@@ -32,3 +34,28 @@ test.each([
   expect(shown).toMatchObject({ code: 1, err: expect.stringContaining(text) });
   expect(removals).toEqual(expected);
 });
+
+test("a command whose connection breaks without a close frame says what can have caused that", async () => {
+  const shown = await answeredCall(
+    ({ url = "", socket, headers }, response) => {
+      const path = url.replace(/\?.*/, "");
+      if (path.endsWith("/exec")) return void socket.end(handshakeFor(String(headers["sec-websocket-key"])));
+      const ended = { ...COPY, ClientStatus: "complete" };
+      const known = { "/v1/jobs": [MAIN], "/v1/job/shop": MAIN, "/v1/allocation/copy": ended };
+      response.setHeader("Content-Type", "application/json");
+      response.end(`${JSON.stringify(path.endsWith("/allocations") ? [COPY] : (known[path] ?? []))}\n`);
+    },
+    ["compose", "run", "-p", "shop"],
+    400,
+    ["web", "sh"],
+  );
+  expect(shown.code).toBe(1);
+  expect(shown.err).toMatch(/the connection has broken .*the node's agent.*has stopped.* The command is stopped/);
+});
+
+/** Accepts a WebSocket, by RFC 6455. */
+function handshakeFor(key: string): string {
+  const accept = createHash("sha1").update(`${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`).digest("base64");
+  const headers = ["Connection: Upgrade", "Upgrade: websocket", `Sec-WebSocket-Accept: ${accept}`];
+  return ["HTTP/1.1 101 Switching Protocols", ...headers, "", ""].join("\r\n");
+}

@@ -162,9 +162,7 @@ function runSession(socket: Socket, { tty, interactive, filter, address }: Termi
     socket.on("unexpected-response", (_request, response) => void upgradeError(response).then(reject));
     socket.on("error", (error) => reject(unreachable(address, error)));
     socket.on("close", (_code, reason) =>
-      exitCode === undefined
-        ? reject(errors.invalid({ reason: `the connection was closed: ${reason.toString() || "no reason given"}` }))
-        : resolve(exitCode),
+      exitCode === undefined ? reject(closedEarly(reason.toString(), address)) : resolve(exitCode),
     );
   }).finally(() => {
     if (tty) stdin.setRawMode?.(false);
@@ -172,6 +170,13 @@ function runSession(socket: Socket, { tty, interactive, filter, address }: Termi
     // A terminal or a pipe on stdin would keep the process alive. A file does not, and has no `unref`.
     (stdin as { unref?: () => void }).unref?.();
   });
+}
+
+/** A node's agent gives a reason unless it has died or its pings get no response. Servers only pass the bytes on. */
+function closedEarly(given: string, address: string): Error {
+  const cause = `the node's agent, the agent at ${address} or one in between has stopped, or lost its network`;
+  const reason = given ? `the connection was closed: ${given}` : `the connection has broken before the exit: ${cause}`;
+  return errors.invalid({ reason });
 }
 
 /** A machine that loses power closes no connection. It counts intervals, because a slow reader blocks this process. */
