@@ -6,6 +6,7 @@ import {
   hardMemoryLimitMB,
   type Job,
   jobValuesPrefix,
+  ONE_OFF_META,
   PROJECT_META,
   type Task,
   type TaskGroup,
@@ -20,8 +21,7 @@ import { Values, type Variable } from "../translation/values.js";
 import { volumesOf } from "./groups.js";
 import { registeredPlaces } from "./storage-places.js";
 
-/** The key in a job's `meta` with the service whose one-off command it is. */
-export const ONE_OFF_META = "compose_one_off";
+export { ONE_OFF_META };
 
 /** A variable's path has 128 characters, of which the rest of a one-off's takes up to 72. */
 const PROJECT_CHARACTERS_MAX = 56;

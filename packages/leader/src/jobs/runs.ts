@@ -42,7 +42,7 @@ export function unrecordedRuns(view: ReadView, job: Job | undefined): RunRecord[
   for (const attempt of attemptsOf(view, job)) {
     // The mark only moves forward, so a later run waits for an earlier one.
     if (!isFinished(job, attempt)) break;
-    const AllocIndex = attempt.allocs.at(-1)?.CreateIndex ?? 0;
+    const AllocIndex = (attempt.allocs.at(-1)?.CreateIndex ?? 0) + countReturns(attempt.allocs);
     const Version = attempt.allocs.length > 0 ? attempt.version.Version : 0;
     const mark = { Namespace: job.Namespace, JobID: job.ID, Version, AllocIndex };
     if (isUnrecorded(view, mark))
@@ -50,6 +50,15 @@ export function unrecordedRuns(view: ReadView, job: Job | undefined): RunRecord[
   }
   return records;
 }
+
+/**
+ * How often returning nodes have kept these allocations after they were lost. The run may have been recorded as failed
+ * by then, so each return moves its mark forward, and the true result replaces that record.
+ */
+const countReturns = (allocs: readonly Allocation[]): number =>
+  allocs
+    .flatMap(({ AllocStates }) => AllocStates?.slice(0, -1) ?? [])
+    .filter(({ Value }) => Value === AllocClientStatus.lost).length;
 
 /** The run of a job row that is not dead. */
 export function activeRun(view: ReadView, job: Job): JobRun {

@@ -23,6 +23,9 @@ export const FAILED_ATTACHED_START = "the task could not be started";
 /** The variables of an exec command, as a JSON list of `NAME=VALUE` in base64. Logs would show them in a URL. */
 export const EXEC_ENVIRONMENT_HEADER = "x-steppe-exec-env";
 
+/** The key in a job's `meta` with the service whose one-off command it is. */
+export const ONE_OFF_META = "compose_one_off";
+
 /** The key in the `meta` of a one-off command whose caller gets its outcome, and whose caller's end stops it. */
 export const ATTACHED_META = "compose_attached";
 
