@@ -17,7 +17,6 @@ import type { Invocation } from "../../invocation.js";
 import { purgeProjectJob } from "../../objects/project-removal.js";
 import { isOutage, readThroughOutage } from "../../outage.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
-import { warnOfAbsentAgents } from "./absent-agents.js";
 import { planOf } from "./observer.js";
 import { Progress } from "./progress.js";
 import type { Run } from "./run.js";
@@ -42,7 +41,6 @@ export class Steps {
   readonly #progress: Progress;
   #last: Decision | undefined;
   #response: Response = {};
-  #hasRegistered = false;
 
   constructor(
     invocation: Invocation,
@@ -58,7 +56,6 @@ export class Steps {
     let code: number | undefined;
     // Each write begins a new wait, whose first pauses are short.
     while (code === undefined) code = await wait(this.#invocation, () => this.#advance());
-    if (this.#hasRegistered) await warnOfAbsentAgents(this.#invocation);
     return code;
   }
 
@@ -94,7 +91,6 @@ export class Steps {
       case "createVolume":
         return this.source.prepare?.(step, wanted);
       case "register":
-        this.#hasRegistered = true;
         return this.#register(step);
       case "keepRecord":
         return keepFromCollection(invocation, step.jobID);
