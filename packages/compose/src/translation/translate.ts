@@ -1,4 +1,3 @@
-import { NS_PER_SECOND } from "@steppe/shared";
 import { type JobInput, PROJECT_META, type VolumeBackup } from "@steppe/structs";
 
 import type { LoadedProject } from "../model/load-project.js";
@@ -20,10 +19,10 @@ import type { Variable } from "./values.js";
 /** With this length, the paths of a job's variables stay within their 128 characters. */
 const JOB_ID_MAX = 63;
 /**
- * A container outlives its agent and the link to its node, and two runs of a migration at once can damage data. If its
- * machine is dead, no release can pass this step meanwhile, so the time only exceeds that of a usual migration.
+ * Makes a migration an exclusive run: see `isExclusiveRun`. `stop_on_client_after` was rejected, because a long restart
+ * of an agent, or a loss of the quorum, would kill a migration in the middle.
  */
-const WITHOUT_SECOND_COPY = { LostAfter: 600 * NS_PER_SECOND, Replace: false };
+const WITHOUT_SECOND_COPY = { Replace: false };
 
 export type NamedGroup = GroupInput & { Name: string };
 

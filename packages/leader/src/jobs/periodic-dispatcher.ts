@@ -4,6 +4,7 @@ import { type Change, jobKey } from "@steppe/state";
 import { deepEqual, type Job, JobStatus, hasActiveSchedule, nextPeriodicLaunch } from "@steppe/structs";
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
+import { unendedRuns } from "./exclusive-runs.js";
 import { launchPeriodic } from "./periodic-launch.js";
 
 /** A smaller step of the wall clock only shifts the next launch by as much. */
@@ -104,7 +105,8 @@ export class PeriodicDispatcher implements Reconciler {
     const { state, propose, logger } = this.#context;
     const overlaps =
       job.Periodic?.ProhibitOverlap === true &&
-      state.byIndex("jobs", "byParent", key).some((child) => child.Status !== JobStatus.dead);
+      (state.byIndex("jobs", "byParent", key).some((child) => child.Status !== JobStatus.dead) ||
+        unendedRuns(state, job, state.scan("nodes")).length > 0);
     if (!overlaps) {
       await launchPeriodic(this.#context, job, atMs);
       return;

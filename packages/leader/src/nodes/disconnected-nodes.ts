@@ -1,6 +1,13 @@
 import { OutageEvent, survivesDisconnect } from "@steppe/scheduler";
 import type { Change, ReadView } from "@steppe/state";
-import { clientTerminal, disconnectPolicy, type Node, NodeStatus, serverTerminal } from "@steppe/structs";
+import {
+  clientTerminal,
+  disconnectPolicy,
+  isExclusiveRun,
+  type Node,
+  NodeStatus,
+  serverTerminal,
+} from "@steppe/structs";
 
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { FullPass, LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
@@ -51,8 +58,9 @@ export class DisconnectedNodes implements Reconciler {
       .byIndex("allocations", "byNode", nodeID)
       .filter((alloc) => !clientTerminal(alloc) && survivesDisconnect(alloc));
     const waitMs = awaited.reduce((longest, alloc) => {
-      // With `replace = false` alone there is no limit, which matters only if a successor waits.
-      const ownMs = disconnectPolicy(alloc).lostAfterMs || (alloc.NextAllocation ? Infinity : 0);
+      // With `replace = false` alone there is no limit, which matters only if a successor waits, or a later run will.
+      const isAwaited = Boolean(alloc.NextAllocation) || isExclusiveRun(alloc);
+      const ownMs = disconnectPolicy(alloc).lostAfterMs || (isAwaited ? Infinity : 0);
       return Math.max(longest, serverTerminal(alloc) ? ownMs : Infinity);
     }, 0);
     return node.StatusUpdatedAt * 1000 + waitMs - clock.nowMs();

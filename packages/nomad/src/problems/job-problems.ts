@@ -5,6 +5,7 @@ import { namespaceFlag, NS_PER_MS } from "@steppe/shared";
 import { type Change, jobKey, type ReadView, rememberedRuns } from "@steppe/state";
 import {
   type Allocation,
+  AllocClientStatus,
   type AllocationProblem,
   ATTACHED_META,
   databaseFaultsOf,
@@ -37,6 +38,7 @@ import { allRun, hasStoppedCrashing } from "../handlers/jobs/job-health.js";
 import { ownDeployments } from "../handlers/jobs/job-reads.js";
 import { healthIn, problemFacts } from "../handlers/jobs/job-statuses.js";
 import { finding, shellWord } from "../finding.js";
+import { absentRunOf } from "./absent-runs.js";
 import { hasRecoveredSince } from "./excused-crashes.js";
 
 /** As long as a deployment waits for progress by default. */
@@ -98,6 +100,9 @@ export class JobProblems {
       } else if (isAboutJob(change)) {
         const row = change.after ?? change.before;
         if (row) this.#changedJobs.add(jobKey(row.Namespace, row.JobID));
+        const alloc = change.table === "allocations" ? change.after : undefined;
+        if (alloc?.ClientStatus === AllocClientStatus.unknown && alloc.Job.ParentID)
+          this.#changedJobs.add(jobKey(alloc.Namespace, alloc.Job.ParentID));
       }
     }
   }
@@ -144,6 +149,8 @@ const isAboutJob = (change: Change): change is Extract<Change, { table: (typeof 
 
 function examine(view: ReadView, job: Job, health: JobHealth, nowMs: number): Verdict {
   if (job.Meta?.[ATTACHED_META] !== undefined) return undefined;
+  const absent = absentRunOf(view, job);
+  if (absent) return { ...jobFinding(job, { Summary: absent.Summary }, absent.Detail), Command: absent.Command };
   if (!needsEvaluation(job)) return examineParent(view, job, health, nowMs);
   const database = databaseFinding(view, job);
   const revert = revertFinding(view, job, nowMs);

@@ -4,6 +4,7 @@ import {
   type Allocation,
   type Deployment,
   disconnectPolicy,
+  isExclusiveRun,
   isUnreachableNode,
   isUnresponsiveNode,
   type Job,
@@ -49,7 +50,7 @@ export interface ClassifiedAllocations {
   unknown: Allocation[];
   /** Was unknown, and the node has reconnected. */
   reconnecting: Allocation[];
-  /** Lost, but its client may not have stopped it yet. Keeps its slot until then. */
+  /** Lost, but its client may not have stopped it yet. Keeps its slot until then, or for good if it is exclusive. */
   stopping: Allocation[];
   /** Drained, lost or preempted, at a time when there was no room for a replacement. */
   displaced: Allocation[];
@@ -135,17 +136,23 @@ export function* classifyAllocations(
         if (!serverTerminal(alloc) && !alloc.NextAllocation) classifyFailed(lists, alloc, group, scope);
         break;
       case AllocClientStatus.lost:
-        classifyLost(lists, alloc, scope.nowMs);
+        if (staysLost(alloc, job)) lists.stopping.push(alloc);
+        else classifyLost(lists, alloc, scope.nowMs);
         break;
       default:
         if (!serverTerminal(alloc)) classifyLive(lists, alloc, view, scope.nowMs);
     }
   }
+  for (const alloc of lists.lost.splice(0)) lists[staysLost(alloc, job) ? "stopping" : "lost"].push(alloc);
   for (const alloc of [...lists.disconnecting, ...lists.unknown])
     if (awaitsReport(alloc) || !isDue(replaceDisconnectedAtMs(alloc, scope.nowMs), scope.nowMs))
       lists.awaited.add(alloc);
   return lists;
 }
+
+/** An exclusive run may have done its work before its node was lost. Only a new version of its job repeats it. */
+const staysLost = (alloc: Allocation, job: Job): boolean =>
+  isExclusiveRun(alloc) && isOfVersion(alloc, job) && !alloc.NextAllocation;
 
 /** Whether a returning node has kept this lost allocation, and has yet to report what has become of it. */
 const awaitsReport = (alloc: Allocation): boolean =>
@@ -205,7 +212,7 @@ function classifyLive(lists: ClassifiedAllocations, alloc: Allocation, view: Rea
   else lists.live.push(alloc);
 }
 
-/** Only a running allocation can become unknown: a pending one has nothing to reconnect to. */
+/** A pending allocation has nothing to reconnect to. An exclusive one waits, because it may have started unreported. */
 function classifyDisconnected(
   lists: ClassifiedAllocations,
   alloc: Allocation,
@@ -214,7 +221,8 @@ function classifyDisconnected(
 ): void {
   const policy = disconnectPolicy(alloc);
   const waits = !policy.replace || (nodeStatus === NodeStatus.disconnected && survivesDisconnect(alloc));
-  if (waits && alloc.ClientStatus === AllocClientStatus.running) lists.disconnecting.push(alloc);
+  const mayRun = alloc.ClientStatus === AllocClientStatus.running || isExclusiveRun(alloc);
+  if (waits && mayRun) lists.disconnecting.push(alloc);
   else if (policy.stopAfterMs !== undefined && policy.lostAfterMs === 0) {
     lists.stopping.push(alloc);
     lists.later.push({ alloc, atMs: nowMs + policy.stopAfterMs });

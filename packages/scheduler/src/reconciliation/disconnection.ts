@@ -5,6 +5,7 @@ import {
   type AllocState,
   disconnectPolicy,
   hasSucceeded,
+  isExclusiveRun,
   type Node,
   NodeStatus,
   RUN_LIMIT_DESCRIPTION,
@@ -21,8 +22,11 @@ export function survivesDisconnect(alloc: Pick<Allocation, "Job" | "TaskGroup">)
 }
 
 /** One allocation that survives, such as the ingress, makes a node `disconnected`. For the others it is down. */
-export const isDownFor = (node: Node | undefined, alloc: Allocation): boolean =>
-  !node || node.Status === NodeStatus.down || (node.Status === NodeStatus.disconnected && !survivesDisconnect(alloc));
+export function isDownFor(node: Node | undefined, alloc: Allocation): boolean {
+  if (!node) return true;
+  if (node.Status === NodeStatus.down) return !isExclusiveRun(alloc);
+  return node.Status === NodeStatus.disconnected && !survivesDisconnect(alloc);
+}
 
 /** Whether nothing may take the place of the allocation until its `stop_on_client_after` has passed. */
 export const stopsOnClient = (alloc: Allocation): boolean =>

@@ -17,7 +17,7 @@ export const errors = defineErrors({
   },
   isAwaited: {
     message:
-      "{name} is disconnected, and may still run {allocation}, which has a sticky disk or `replace = false`: bring the machine back, or add -force to give up that copy and its files",
+      "{name} is disconnected, and may still run {allocation}, which has a sticky disk or `replace = false`, or is a Compose launch: bring the machine back, or add -force to give up that copy and its files",
     status: 409,
   },
   removalRefused: { message: "-force would override each of these reasons:\n\n{reasons}", status: 409 },

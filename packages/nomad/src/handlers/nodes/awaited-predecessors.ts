@@ -5,6 +5,7 @@ import {
   type Allocation,
   AllocClientStatus,
   clientTerminal,
+  hasStarted,
   isUnreachableNode,
   predecessorsOf,
   serverTerminal,
@@ -18,7 +19,9 @@ interface PredecessorWait {
 }
 
 export function predecessorWait(view: ReadView, alloc: Allocation): PredecessorWait {
-  const isPending = alloc.ClientStatus === AllocClientStatus.pending && !serverTerminal(alloc);
+  // An allocation can become unknown while it waits, and its node then starts it on its return.
+  const isUnstarted = alloc.ClientStatus === AllocClientStatus.unknown && !hasStarted(alloc);
+  const isPending = (alloc.ClientStatus === AllocClientStatus.pending || isUnstarted) && !serverTerminal(alloc);
   let index = 0;
   let awaitedID: string | undefined;
   for (const id of predecessorsOf(alloc)) {

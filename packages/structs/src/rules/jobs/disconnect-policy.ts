@@ -3,9 +3,10 @@ import { NS_PER_MS } from "@steppe/shared";
 
 import type { Allocation } from "../../objects/allocations/allocation.js";
 import { findGroup } from "../../objects/jobs/find-group.js";
-import type { TaskGroup } from "../../objects/jobs/task-group.js";
+import type { Job } from "../../objects/jobs/job.js";
+import { PROJECT_META, type TaskGroup } from "../../objects/jobs/task-group.js";
 import type { Node } from "../../objects/nodes/node.js";
-import { AllocClientStatus, isUnreachableNode } from "../../objects/status.js";
+import { AllocClientStatus, isUnreachableNode, JobType } from "../../objects/status.js";
 
 /** A group's behaviour while its client is disconnected, from the `disconnect` block or the deprecated fields. */
 export interface DisconnectPolicy {
@@ -20,6 +21,7 @@ export interface DisconnectPolicy {
 }
 
 const NO_POLICY: DisconnectPolicy = { lostAfterMs: 0, stopAfterMs: undefined, replace: true, reconcile: "best_score" };
+const EXCLUSIVE_POLICY: DisconnectPolicy = { ...NO_POLICY, replace: false };
 
 /**
  * The servers give up a node with a `stop_on_client_after` group no sooner than this after its heartbeat was due. The
@@ -60,10 +62,32 @@ export function clientStopTimes(group: TaskGroup | undefined): ClientStopTimes |
   };
 }
 
+/** Whether the job is a Compose service that runs once or on a schedule, or a one-off command. */
+export const isComposeRun = ({ Type, Meta }: Pick<Job, "Type" | "Meta">): boolean =>
+  Type === JobType.batch && Meta?.[PROJECT_META] !== undefined;
+
+/**
+ * Whether the allocation is a Compose migration, or a launch of a Compose schedule. Two of these at once can damage
+ * data, so one counts as running until its node reports its end or is removed, and it is never replaced.
+ *
+ * `replace = false` alone gives up an allocation that is pending or stopped, as in Nomad. A launch needs no such block,
+ * so the rule also holds for the schedules of earlier releases, and for those that a rollback restores.
+ */
+export function isExclusiveRun({ Job: job, TaskGroup: name }: Pick<Allocation, "Job" | "TaskGroup">): boolean {
+  return isComposeRun(job) && (job.ParentID !== "" || findGroup(job, name)?.Disconnect?.Replace === false);
+}
+
+/** How a team gets past an exclusive run whose node does not respond. */
+export const absentRunAdvice = ({ NodeName, NodeID }: Pick<Allocation, "NodeName" | "NodeID">): string =>
+  `Bring ${NodeName} back. If it is gone for good, switch it off, and run ` +
+  `\`steppe cluster remove -force ${NodeName}\`. If \`steppe cluster machines\` does not list it, use ` +
+  `\`steppe operator api -X PUT /v1/node/${NodeID}/purge\``;
+
 /** The policy that an allocation was placed with. */
 export function disconnectPolicy(alloc: Pick<Allocation, "Job" | "TaskGroup">): DisconnectPolicy {
   const group = findGroup(alloc.Job, alloc.TaskGroup);
   if (!group) return NO_POLICY;
+  if (isExclusiveRun(alloc)) return EXCLUSIVE_POLICY;
   const { Disconnect: block } = group;
   const stopAfterNs = block ? block.StopOnClientAfter : group.StopAfterClientDisconnect;
   const exitMs = stopAfterNs ? Math.max(0, stopTimeMs(group) - HEAD_START_MS) : 0;
