@@ -62,6 +62,8 @@ export interface ObservedJob {
   readonly versions: readonly Job[];
   readonly deployments: readonly DeploymentRow[];
   readonly allocations: readonly AllocListStub[];
+  /** Those of an earlier batch job with the same ID. They may still run. */
+  readonly purgedAllocations?: readonly AllocListStub[];
   readonly evaluations: readonly Evaluation[];
 }
 

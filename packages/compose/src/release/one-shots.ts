@@ -1,8 +1,16 @@
 // The services that run once for each change, such as migrations. Their finished batch jobs are the record of that.
-import { type AllocListStub, hasSucceeded, type Job, RESOURCE_WAIT_EVENT, runOutcome } from "@steppe/structs";
+import {
+  absentRunAdvice,
+  type AllocListStub,
+  hasSucceeded,
+  isExclusiveRun,
+  type Job,
+  RESOURCE_WAIT_EVENT,
+  runOutcome,
+} from "@steppe/structs";
 
 import { REVISION_META } from "../translation/revision.js";
-import type { OneShot } from "../translation/translate.js";
+import { type OneShot, wholeOf } from "../translation/translate.js";
 import { statesOf } from "./copies.js";
 import type { JobToRegister, Step } from "./model.js";
 import type { Situation, Stage } from "./situation.js";
@@ -42,32 +50,42 @@ function nextAttempt({ job }: OneShot, last: LastRun): JobToRegister {
   return { ...job, Meta: { ...job.Meta, [ATTEMPT_META]: String(attempt) } };
 }
 
+/** The migrations that the file no longer has. One that it has may be their new name. */
+function removedMigrations({ wanted, observed }: Situation): { service: string; ID: string }[] {
+  const named = wholeOf(wanted.translation).oneShots.map(({ job }) => job.ID);
+  return [...observed.jobs].flatMap(([ID, { versions }]) => {
+    const [job] = versions;
+    const service = job?.TaskGroups[0]?.Name ?? "";
+    return job && !named.includes(ID) && isExclusiveRun({ Job: job, TaskGroup: service }) ? { service, ID } : [];
+  });
+}
+
 /** A new version, or a new version of its database, would stop a migration in the middle. */
 export const awaitEarlierRuns: Stage = (situation) => {
-  for (const oneShot of situation.wanted.translation.oneShots.filter(({ mustComplete }) => mustComplete)) {
-    const { status, job, allocations } = lastRunOf(situation, oneShot);
-    if (status !== "due" || job?.Stop) continue;
-    const absence = followAbsence(situation, oneShot);
+  const due = situation.wanted.translation.oneShots
+    .filter((oneShot) => oneShot.mustComplete && lastRunOf(situation, oneShot).status === "due")
+    .map(({ service, job: { ID } }) => ({ service, ID }));
+  if (due.length === 0) return undefined;
+  for (const { service, ID } of [...due, ...removedMigrations(situation)]) {
+    const absence = followAbsence(situation, service, ID);
     if (absence) return absence;
-    if (!allocations.some(isRunning)) continue;
-    const { ID } = oneShot.job;
-    const text = `Waiting for the earlier run of ${oneShot.service}. ${situation.command("stop", ID)} ends it`;
-    situation.showProgress(ID, text);
+    if (!situation.job(ID).allocations.some(isRunning)) continue;
+    const way = situation.job(ID).versions[0]?.Stop ? "" : `. ${situation.command("stop", ID)} ends it`;
+    situation.showProgress(ID, `Waiting for the earlier run of ${service}${way}`);
     return WAIT;
   }
   return undefined;
 };
 
-/** The servers start no migration beside one of any version whose node does not respond, for up to ten minutes. */
-function followAbsence(situation: Situation, { service, job: { ID } }: OneShot): Step | undefined {
-  const away = situation.job(ID).allocations.find((each) => each.ClientStatus === "unknown");
+/** The servers start no migration beside one of any version whose node does not respond, however long that lasts. */
+function followAbsence(situation: Situation, service: string, ID: string): Step | undefined {
+  const { allocations, purgedAllocations = [] } = situation.job(ID);
+  const away = [...purgedAllocations, ...allocations].find((each) => each.ClientStatus === "unknown");
   const awayMs = situation.lastedMs(`away ${ID}`, away !== undefined);
   if (!away) return undefined;
   situation.showProgress(ID, `${service}: its node ${away.NodeName} does not respond`);
   if (awayMs <= PLACEMENT_PATIENCE_MS) return WAIT;
-  const advice =
-    `See \`steppe node status ${away.NodeName}\`, and run the same command again ` +
-    "when it is back, or has been away for ten minutes";
+  const advice = `${absentRunAdvice(away)}. Then run the same command again`;
   return situation.end(2, `${service} may still run, because its node does not respond. ${advice}`);
 }
 
@@ -104,7 +122,7 @@ function followRun(situation: Situation, oneShot: OneShot, { status, allocations
   if (status === "complete") return void situation.say("heading", `${service} is complete`);
   if (allocations.some(isRunning)) situation.showProgress(ID, `${service}: running`);
   for (const allocation of allocations) situation.show("events", allocation);
-  // The runs of a purged job are no longer listed, but this one may have to wait for them.
+  // The run of a purged job may still be stopping.
   const event = allocations.flatMap(statesOf).at(-1)?.Events?.at(-1);
   if (event?.Type === RESOURCE_WAIT_EVENT) situation.showProgress(ID, `${service}: ${event.DisplayMessage}`);
   if (status === "due") {
@@ -117,7 +135,7 @@ function followRun(situation: Situation, oneShot: OneShot, { status, allocations
   const mayLeave = !mustComplete && !situation.wanted.options.waits;
   if (situation.lastedMs("running", allocations.some(isRunning)) > UNAWAITED_PATIENCE_MS && mayLeave)
     return void situation.say("heading", `${service} still runs. ${situation.command("logs", ID)} shows its output`);
-  const absence = followAbsence(situation, oneShot);
+  const absence = followAbsence(situation, service, ID);
   if (absence) return absence;
   const evaluation = obstacleOf(situation.job(ID));
   const groups = Object.keys(evaluation?.FailedTGAllocs ?? {});

@@ -11,16 +11,29 @@ const JOB = {
   Status: "running",
   Version: 0,
   VersionTag: { Name: "compose" },
-  Meta: { [REVISION_META]: "1" },
-  TaskGroups: [{ Name: "migrate", Count: 1 }],
+  ParentID: "",
+  Meta: { [REVISION_META]: "1", compose_project: "shop" },
+  TaskGroups: [{ Name: "migrate", Count: 1, Disconnect: { Replace: false } }],
 };
 const MIGRATION = { service: "migrate", job: JOB, mustComplete: true, isBeforeRelease: true };
 const WANTED = { namespace: "default", translation: { name: "shop" }, options: {} };
 
-/** The decision about a migration that has had this status for longer than the command's patience. */
-function decideAfterPatience(ClientStatus: string, stage = runOnce(MIGRATION, true), wanted = WANTED, more = {}) {
-  const allocation = { Name: "migrate[0]", NodeName: "node-1", JobVersion: 0, DesiredStatus: "run", ClientStatus };
-  const job = { versions: [JOB], deployments: [], evaluations: [], allocations: [{ ...allocation, ...more }] };
+const runWith = (ClientStatus: string, more = {}) => ({
+  Name: "migrate[0]",
+  NodeName: "node-1",
+  JobVersion: 0,
+  DesiredStatus: "run",
+  ClientStatus,
+  ...more,
+});
+const fileWith = (job: object) => ({
+  ...WANTED,
+  translation: { name: "shop", oneShots: [{ ...MIGRATION, job: { ...JOB, ...job } }] },
+});
+
+/** The decision about a migration that has been in this state for longer than the command's patience. */
+function decideAfterPatience(state: object, stage = runOnce(MIGRATION, true), wanted = WANTED) {
+  const job = { versions: [JOB], deployments: [], evaluations: [], ...state };
   const observed = { jobs: new Map([[JOB.ID, job]]) };
   const own = {};
   stage(new Situation(wanted, observed, { watchedMs: 0, own }, {}));
@@ -29,25 +42,32 @@ function decideAfterPatience(ClientStatus: string, stage = runOnce(MIGRATION, tr
 }
 
 test("a release waits for a migration that runs", () => {
-  expect(decideAfterPatience("running").step).toEqual({ kind: "wait" });
+  expect(decideAfterPatience({ allocations: [runWith("running")] }).step).toEqual({ kind: "wait" });
 });
 
-test("a release does not wait until lost_after for a migration on a disconnected node", () => {
-  const { step, lastNote } = decideAfterPatience("unknown");
+test.each([
+  ["its migration", { allocations: [runWith("unknown")] }],
+  ["the run of a purged job", { allocations: [runWith("pending")], purgedAllocations: [runWith("unknown")] }],
+])("a release ends with the way out if %s is on a disconnected node", (_name, state) => {
+  const { step, lastNote } = decideAfterPatience(state);
   expect(step).toEqual({ kind: "end", code: 2 });
-  expect(lastNote.text).toMatch(/migrate may still run.*steppe node status node-1/);
+  expect(lastNote.text).toMatch(/migrate may still run.*steppe cluster remove -force node-1/);
 });
 
-test("a changed migration does not take the place of one on a disconnected node", () => {
-  const oneShots = [{ ...MIGRATION, job: { ...JOB, Meta: { [REVISION_META]: "2" } } }];
-  const wanted = { ...WANTED, translation: { name: "shop", oneShots } };
-  const { step, lastNote } = decideAfterPatience("unknown", awaitEarlierRuns, wanted);
-  expect(step).toEqual({ kind: "end", code: 2 });
-  expect(lastNote.text).toContain("when it is back, or has been away for ten minutes");
+test.each([
+  ["changed", { Meta: { [REVISION_META]: "2" } }, JOB],
+  ["renamed", { ID: "shop-schema" }, JOB],
+  ["stopped", {}, { ...JOB, Stop: true }],
+])("a %s migration is not started while its earlier run may go on", (_name, file, stored) => {
+  const decide = (status: string) =>
+    decideAfterPatience({ versions: [stored], allocations: [runWith(status)] }, awaitEarlierRuns, fileWith(file)).step;
+  expect(["unknown", "running", "lost"].map(decide)).toEqual([{ kind: "end", code: 2 }, { kind: "wait" }, undefined]);
 });
 
 test("a migration says that it waits for the run of a purged job", () => {
   const Events = [{ Type: "Waiting for Resources", DisplayMessage: "Waiting for allocation 1 to end" }];
-  const { lastNote } = decideAfterPatience("pending", undefined, WANTED, { TaskStates: { migrate: { Events } } });
+  const { lastNote } = decideAfterPatience({
+    allocations: [runWith("pending", { TaskStates: { migrate: { Events } } })],
+  });
   expect(lastNote.text).toBe("migrate: Waiting for allocation 1 to end");
 });

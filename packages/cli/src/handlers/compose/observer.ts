@@ -2,6 +2,7 @@
 import type { ResponseOf } from "@steppe/api";
 import {
   earlierPasswords,
+  isReleasedJob,
   jobsOf,
   type JobToRegister,
   type Observed,
@@ -15,6 +16,7 @@ import {
 } from "@steppe/compose";
 import { systemClock } from "@steppe/shared";
 import type { Job } from "@steppe/structs";
+import { clientTerminal } from "@steppe/structs/status";
 
 import type { Invocation } from "../../invocation.js";
 import { jobsNear } from "../../objects/project-jobs.js";
@@ -93,7 +95,7 @@ export class Observer {
   }
 }
 
-/** Reads the project's main job, and those of `ids`. `before` is the last result. */
+/** Reads the project's main job, its services that run once, and the jobs of `ids`. `before` is the last result. */
 export async function observeJobs(
   invocation: Invocation,
   project: string,
@@ -102,7 +104,8 @@ export async function observeJobs(
 ): Promise<Pick<Observed, "nearJobs" | "jobs">> {
   const nearJobs = await jobsNear(invocation.api, project);
   const jobs = new Map<string, ObservedJob>();
-  for (const id of new Set([project, ...ids])) {
+  const oneShots = nearJobs.filter((row) => isReleasedJob(row, project) && !row.Periodic).map(({ ID }) => ID);
+  for (const id of new Set([project, ...ids, ...oneShots])) {
     const row = nearJobs.find(({ ID }) => ID === id);
     const known = before.get(id);
     const job =
@@ -118,13 +121,16 @@ async function readJob(
   id: string,
   known: ObservedJob | undefined,
 ): Promise<ObservedJob | undefined> {
-  if (known?.versions[0]?.Status === "dead") return known;
+  if (known?.versions[0]?.Status === "dead" && known.allocations.every(clientTerminal)) return known;
   const versions = known?.versions ?? (await api.find("listJobVersions", { id }))?.Versions;
   if (!versions) return undefined;
   const isService = versions[0]?.Type === "service";
+  const all = await api.request("listJobAllocations", { id, query: isService ? {} : { all: true } });
+  const isPurged = ({ CreateIndex }: (typeof all)[number]): boolean => CreateIndex < (versions[0]?.CreateIndex ?? 0);
   return {
     versions,
-    allocations: await api.request("listJobAllocations", { id }),
+    allocations: all.filter((each) => !isPurged(each)),
+    purgedAllocations: all.filter(isPurged),
     // In the other order, copies that a new deployment has updated in place could seem to need none.
     deployments: isService ? await api.request("listJobDeployments", { id }) : [],
     evaluations: await api.request("listJobEvaluations", { id }),
