@@ -15,6 +15,7 @@ const LOG_LEVELS: Readonly<Record<string, "info" | "warn">> = {
   "Node Rebooted": "info",
   "Engine Stopped": "warn",
   "Failed Restoring Task": "warn",
+  "Outcome Unknown": "warn",
   "Starting Without Servers": "warn",
   "Driver Failure": "warn",
   "Failed Artifact Download": "warn",

@@ -22,13 +22,14 @@ import * as events from "../tasks/task-events.js";
 import { newGate } from "../tasks/task-order.js";
 import { applyChangeMode } from "./change-mode.js";
 import { awaitEngine, findHandle } from "./engine-wait.js";
-import { failedStart, type RestartDecision, RestartTracker } from "./restart-tracker.js";
+import { failedStart, isSuccess, type RestartDecision, RestartTracker } from "./restart-tracker.js";
 import { recordLogTimes, rotateLogs } from "./task-log-files.js";
 import { isSuccess, withinRun } from "./task-exit.js";
 import { logTaskEvent } from "./task-log.js";
 import type { TaskRunnerOptions } from "./task-runner-options.js";
 import { TaskSetup } from "./task-setup.js";
 import { stopTask } from "./task-stop.js";
+import { findUnseenEnd } from "./unseen-end.js";
 
 /** How long a task that fills the disk keeps running while its eviction is being recorded. */
 const EVICTION_SAVE_MS = 100;
@@ -275,9 +276,9 @@ export class TaskRunner {
       inBackground(recordLogTimes(this.#options, this.#key, this.#setup.task));
       inBackground(this.#setup.resume().then(() => this.#options.onChange()));
     } else if (handle ?? known) {
-      const exit = await handle?.wait();
-      // After a reboot an exit code proves nothing: a task that the shutdown has interrupted can exit with 0.
-      if (exit && !lost) await this.#recordExit(handle, exit);
+      const { exit, mayHaveFinished } = await findUnseenEnd(this.#options, this.#stored, handle, this.#setup);
+      if (mayHaveFinished) this.#change({ mayHaveFinished });
+      if (exit) await this.#recordExit(handle, exit);
       else await this.#recordLoss(handle, lost ? events.rebooted() : events.lost());
     }
     this.#recovering = false;
@@ -314,6 +315,8 @@ export class TaskRunner {
     if (restartAt) await pause(clock, remainingMs(clock, restartAt), signal);
     if (mayStart) await Promise.race([mayStart, aborted(signal)]);
     if (signal.aborted) return;
+    // This waits for `mayStart`, because the servers may know an outcome that a power cut has taken from the journal.
+    if (this.#stored.mayHaveFinished) return this.#die({ Failed: true }, events.unknownOutcome());
     this.#isStarting = true;
     const attempt = { clock, signal, beganAtMs: clock.nowMs() };
     try {

@@ -29,6 +29,8 @@ export interface StoredTask {
   exit?: ExitResult | undefined;
   /** The task has ended together with the machine or its supervisor, and has not started again. */
   lost?: boolean | undefined;
+  /** The lost task may have done its work, and must not repeat it. It fails when it would start again. */
+  mayHaveFinished?: boolean | undefined;
   /** The end of the restart policy's delay. */
   restartAt?: Deadline | undefined;
   /** The restart attempts that were used in the policy's current interval. */

@@ -7,6 +7,7 @@ import {
   RESOURCE_WAIT_EVENT,
   SHUTDOWN_DELAY_EVENT,
   type TaskEvent,
+  UNKNOWN_OUTCOME_EVENT,
 } from "@steppe/structs";
 
 import type { StopCause } from "./task-order.js";
@@ -134,6 +135,12 @@ export const waitingForWatchdog = (): EventDraft => ({
 export const lost = (): EventDraft => ({
   Type: "Failed Restoring Task",
   DisplayMessage: "The task ended without an exit code while its node agent was down, which uses no restart attempt",
+});
+
+export const unknownOutcome = (): EventDraft => ({
+  Type: UNKNOWN_OUTCOME_EVENT,
+  FailsTask: true,
+  DisplayMessage: "The task may have finished while no agent ran. Its outcome is unknown, so it is not repeated",
 });
 
 export const startingWithoutServers = (): EventDraft => ({

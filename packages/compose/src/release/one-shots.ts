@@ -7,6 +7,7 @@ import {
   type Job,
   RESOURCE_WAIT_EVENT,
   runOutcome,
+  UNKNOWN_OUTCOME_EVENT,
 } from "@steppe/structs";
 
 import { REVISION_META } from "../translation/revision.js";
@@ -89,6 +90,18 @@ function followAbsence(situation: Situation, service: string, ID: string): Step 
   return situation.end(2, `${service} may still run, because its node does not respond. ${advice}`);
 }
 
+/** A run that may have finished is repeated only if the file changes it, or if the user stops or purges its job. */
+function endIfUnknown(situation: Situation, { service, job: wanted }: OneShot, last: LastRun): Step | undefined {
+  if (last.status !== "due" || last.job?.Stop || last.job?.Meta?.[REVISION_META] !== wanted.Meta[REVISION_META])
+    return undefined;
+  const events = last.allocations.flatMap(statesOf).flatMap(({ Events }) => Events ?? []);
+  if (events.every(({ Type }) => Type !== UNKNOWN_OUTCOME_EVENT)) return undefined;
+  const advice =
+    `Check what it has done. To repeat it, run ${situation.command("stop -purge", wanted.ID)}, and then the same ` +
+    "command. A changed service runs too";
+  return situation.end(1, `The outcome of ${service} is unknown, because it ended while no agent ran. ${advice}`);
+}
+
 /** Without `isAwaited`, the stage ends when the job is registered. */
 export const runOnce =
   (oneShot: OneShot, isAwaited: boolean): Stage =>
@@ -97,6 +110,8 @@ export const runOnce =
     const { service, job, variables } = oneShot;
     const last = lastRunOf(situation, oneShot);
     const index = last.job?.JobModifyIndex ?? 0;
+    const unknown = endIfUnknown(situation, oneShot, last);
+    if (unknown) return unknown;
     // A registration whose outcome is unknown is sent again only while the job shows that it has not happened.
     if (own.followed === undefined && last.status === "due" && (own.sent?.index ?? index) === index) {
       own.sent = { index, job: nextAttempt(oneShot, last) };

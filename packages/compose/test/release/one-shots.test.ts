@@ -71,3 +71,12 @@ test("a migration says that it waits for the run of a purged job", () => {
   });
   expect(lastNote.text).toBe("migrate: Waiting for allocation 1 to end");
 });
+
+test.each([
+  ["is not repeated", {}, "end"],
+  ["runs again after a stop", { Stop: true }, "register"],
+  ["runs again after a change", { Meta: { [REVISION_META]: "0" } }, "register"],
+])("a migration with an unknown outcome %s", (_name, stored, kind) => {
+  const allocations = [runWith("failed", { TaskStates: { migrate: { Events: [{ Type: "Outcome Unknown" }] } } })];
+  expect(decideAfterPatience({ versions: [{ ...JOB, Status: "dead", ...stored }], allocations }).step.kind).toBe(kind);
+});

@@ -234,7 +234,7 @@ const REMOVED: ExitResult = {
   message: "the container was removed by somebody else",
 };
 
-function exitOf(state: ContainerState["State"]): ExitResult {
+export function exitOf(state: Pick<ContainerState["State"], "ExitCode" | "OOMKilled" | "Error">): ExitResult {
   const { ExitCode: exitCode, OOMKilled: oomKilled = false, Error: text = "" } = state;
   const signal = exitCode > 128 && exitCode <= 128 + 64 ? exitCode - 128 : 0;
   const message = oomKilled ? "OOM Killed" : text;

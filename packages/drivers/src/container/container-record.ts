@@ -20,7 +20,7 @@ export interface ContainerRecord {
 
 const fileIn = (stateDirectory: string): string => path.join(stateDirectory, "container.json");
 
-const readRecord = (stateDirectory: string): Promise<ContainerRecord | undefined> =>
+export const readRecord = (stateDirectory: string): Promise<ContainerRecord | undefined> =>
   readFile(fileIn(stateDirectory), "utf8")
     .then((text) => JSON.parse(text) as ContainerRecord)
     .catch(() => undefined);

@@ -279,6 +279,8 @@ export interface Driver {
   engineStartedAtMs?(): Promise<number>;
   /** For when `recover` fails: whether the task's process is known to have ended. Never rejects. */
   hasEnded?(state: HandleState, task: TaskConfig): Promise<boolean>;
+  /** For when `recover` finds nothing: the task's exit, if it is known in another way. Never rejects. */
+  findExit?(state: HandleState, task: TaskConfig): Promise<ExitResult | undefined>;
   /** Whether a task would see a file system that the agent mounts in its directory. True if this is absent. */
   seesMounts?(task: Pick<TaskConfig, "config" | "taskDirectory">): Promise<boolean>;
   /** The signal that stops a task that has no `kill_signal`, unless its image names one. */

@@ -39,6 +39,7 @@ import type {
   Attach,
   Driver,
   DriverFingerprint,
+  ExitResult,
   HandleState,
   ImageStore,
   SandboxRequest,
@@ -52,6 +53,7 @@ import { copyToVolumes } from "./image-volumes.js";
 import { findKeptImage, keepImage, withKeptVolumes } from "./kept-state.js";
 import { assertEngineSupports } from "./podman-service.js";
 import { pullForRelease } from "./release-images.js";
+import { exitFromEvents } from "./removed-containers.js";
 import { createSandbox } from "./sandbox.js";
 import { DOCKER_TASK_FIELDS } from "./task-fields.js";
 import { createVolumes } from "./volumes.js";
@@ -196,6 +198,13 @@ export class DockerDriver implements Driver {
     // A full disk must not hinder the recovery.
     if (container) await keepImage(task, container.Image).catch(() => undefined);
     return await this.#host.recover(engine, state, task, containerOptions(reader));
+  }
+
+  findExit(state: HandleState, task: TaskConfig): Promise<ExitResult | undefined> {
+    return this.#host
+      .connect()
+      .then(({ engine }) => exitFromEvents(engine, state, task, this.#options.clock.nowMs()))
+      .catch(() => undefined);
   }
 
   async pullImage(pull: ImagePull, signal: AbortSignal): Promise<ImageReport> {

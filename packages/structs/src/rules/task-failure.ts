@@ -5,6 +5,9 @@ import { EVICTION_EVENT } from "./disk-pressure.js";
 
 export type TaskFailure = JobTaskFailure;
 
+/** The last event of Compose work that has ended while no agent ran, and may have finished. */
+export const UNKNOWN_OUTCOME_EVENT = "Outcome Unknown";
+
 /** The most recent task failure in the allocations, or undefined. A task that the cluster stopped has not failed. */
 export function lastFailure(allocations: readonly Allocation[]): TaskFailure | undefined {
   let last: TaskFailure | undefined;
@@ -59,6 +62,7 @@ function isFailureAt(events: readonly TaskEvent[], at: number, eviction: number,
   const event = events[at];
   if (event === undefined) return false;
   if (event.DriverError || event.SetupError || event.DownloadError || event.ValidationError) return true;
+  if (event.Type === UNKNOWN_OUTCOME_EVENT) return true;
   // The signal that ends an evicted task is not the cause.
   if (eviction >= 0 && at >= eviction) return at === eviction;
   if (event.Type === "Restart Signaled") return event.RestartReason?.startsWith("healthcheck:") === true;
