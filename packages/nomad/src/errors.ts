@@ -20,6 +20,10 @@ export const errors = defineErrors({
   jobNotFound: { message: "job not found", status: 404 },
   namedJobNotFound: { message: 'job "{jobID}" not found', status: 404 },
   unknownJob: { message: 'Unknown job "{jobID}"', status: 404 },
+  launchOverlaps: {
+    message: "{launch} has not ended, and a Compose schedule never runs twice at once: wait for it, or stop it",
+    status: 409,
+  },
   forceParameterized: {
     message: "can't force launch a parameterized job: dispatch it, then force the dispatched job",
     status: 400,

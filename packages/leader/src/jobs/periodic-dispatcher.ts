@@ -1,10 +1,10 @@
 import { isRestoring } from "@steppe/backup";
 import { ClockJumps, NS_PER_MS, WALL_CLOCK_CHECK_MS } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
-import { deepEqual, type Job, JobStatus, hasActiveSchedule, nextPeriodicLaunch } from "@steppe/structs";
+import { deepEqual, type Job, hasActiveSchedule, nextPeriodicLaunch } from "@steppe/structs";
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
-import { unendedRuns } from "./exclusive-runs.js";
+import { unendedLaunch } from "./exclusive-runs.js";
 import { launchPeriodic } from "./periodic-launch.js";
 
 /** A smaller step of the wall clock only shifts the next launch by as much. */
@@ -94,19 +94,16 @@ export class PeriodicDispatcher implements Reconciler {
     if (atMs > clock.nowMs()) return run.enqueue(key, this.#waitMs(atMs));
     // The restore would stop this run, and could lose the record of its launch.
     if (isRestoring(state)) return run.enqueue(key, RESTORE_POLL_MS);
-    await this.#launchOrSkip(job, key, atMs);
+    await this.#launchOrSkip(job, atMs);
     if (run.signal.aborted || this.#due.get(key) !== atMs) return;
     // Any further missed launches are skipped.
     this.#due.delete(key);
     this.#track(key, state.get("jobs", key) ?? job, Math.max(atMs, clock.nowMs()), run);
   }
 
-  async #launchOrSkip(job: Job, key: string, atMs: number): Promise<void> {
+  async #launchOrSkip(job: Job, atMs: number): Promise<void> {
     const { state, propose, logger } = this.#context;
-    const overlaps =
-      job.Periodic?.ProhibitOverlap === true &&
-      (state.byIndex("jobs", "byParent", key).some((child) => child.Status !== JobStatus.dead) ||
-        unendedRuns(state, job, state.scan("nodes")).length > 0);
+    const overlaps = job.Periodic?.ProhibitOverlap === true && unendedLaunch(state, job) !== undefined;
     if (!overlaps) {
       await launchPeriodic(this.#context, job, atMs);
       return;

@@ -3,6 +3,7 @@ import { jobKey } from "@steppe/state";
 import {
   decode,
   EvalTrigger,
+  isComposeRun,
   isParameterized,
   isPeriodic,
   type Job,
@@ -14,7 +15,7 @@ import {
 import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "../nomad-context.js";
-import { dispatchedChild, jobEvaluation, launchPeriodic } from "@steppe/leader";
+import { dispatchedChild, jobEvaluation, launchPeriodic, unendedLaunch } from "@steppe/leader";
 import { errors } from "../../errors.js";
 import { writeResult } from "../response-meta.js";
 import { requireRegistrationEnabled } from "./registration.js";
@@ -37,6 +38,8 @@ export const jobLaunchHandlers = {
     if (!job) throw errors.jobNotFound();
     if (!isPeriodic(job)) throw errors.notPeriodic();
     if (isParameterized(job)) throw errors.forceParameterized();
+    const launch = isComposeRun(job) ? unendedLaunch(context.state, job) : undefined;
+    if (launch !== undefined) throw errors.launchOverlaps({ launch });
     const { index, evaluation } = await launchPeriodic(context, job, context.clock.nowMs(), { forced: true });
     return writeResult(index, { EvalID: evaluation?.ID ?? "", EvalCreateIndex: evaluation ? index : 0 });
   },

@@ -145,3 +145,11 @@ test("the launch of a job file is replaced, as in Nomad", async () => {
       .sort(),
   ).toEqual(["lost", "pending"]);
 });
+
+test.each([
+  ["a Compose schedule", SCHEDULE, 409],
+  ["a job file", { ...SCHEDULE, Meta: {} }, 200],
+])("forcing a launch of %s beside one that may still run", async (_name, job, status) => {
+  await loseAgent(job);
+  expect((await cluster.server.ask("PUT", `/v1/job/${job.ID}/periodic/force`)).status).toBe(status);
+});
