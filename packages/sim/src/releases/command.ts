@@ -88,6 +88,13 @@ export class ReleaseCommand {
     }
   }
 
+  /** The last step of a release by itself. */
+  async registerSchedule(file: ProjectFile): Promise<void> {
+    const volumes = await this.site.request<Volume[]>("GET", "/v1/volumes?type=host");
+    for (const { job } of this.#wanted(file, volumes).translation.schedules)
+      await this.site.request("PUT", "/v1/jobs", { Job: job });
+  }
+
   #tryPasswords({ translation }: Wanted, { jobs, values = [] }: Observed): TriedPassword[] {
     const isUp = (change: PasswordChange): boolean =>
       this.site.processes.some(({ allocationId }) => allocationId === loginOf(jobs.get(PROJECT), change)?.allocationID);
@@ -116,9 +123,13 @@ export class ReleaseCommand {
     const jobs = new Map<string, ObservedJob>();
     for (const { ID } of nearJobs.filter((job) => isReleasedJob(job, PROJECT))) {
       const read = <T>(rest: string): Promise<T> => site.request<T>("GET", `/v1/job/${ID}/${rest}`);
+      const versions = (await read<{ Versions: Job[] }>("versions")).Versions;
+      const all = await read<ObservedJob["allocations"]>("allocations?all=true");
+      const createIndex = versions[0]?.CreateIndex ?? 0;
       jobs.set(ID, {
-        versions: (await read<{ Versions: Job[] }>("versions")).Versions,
-        allocations: await read("allocations"),
+        versions,
+        allocations: all.filter(({ CreateIndex }) => CreateIndex >= createIndex),
+        purgedAllocations: all.filter(({ CreateIndex }) => CreateIndex < createIndex),
         deployments: await read("deployments"),
         evaluations: await read("evaluations"),
       });

@@ -72,6 +72,12 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     before: "    releaseAll,\n",
     after: "    ...schedules.map(registerSchedule),\n    releaseAll,\n",
   },
+  {
+    name: "a migration whose start was not reported is replaced while its node is away",
+    file: "packages/scheduler/src/reconciliation/classification.ts",
+    before: "AllocClientStatus.running || isExclusiveRun(alloc);",
+    after: "AllocClientStatus.running;",
+  },
 ];
 
 export const releaseMutations: readonly Mutation[] = bugs.map((bug) => ({ ...bug, suite: "releases" }));

@@ -28,6 +28,8 @@ export interface ProjectFile {
   readonly schedule?: number | undefined;
   /** The password of the first database, which all other services get in a URL. */
   readonly password?: string | undefined;
+  /** A migration or a launch that takes this long, in place of two seconds. It is no part of the job's revision. */
+  readonly slowWork?: { readonly name: string; readonly seconds: number };
   /** Whether the command gets a `-node` that has an older copy of the volumes. */
   readonly hasOldNode?: boolean;
 }
@@ -161,6 +163,9 @@ export function translateFile(file: ProjectFile, target: Target, pullSeconds: nu
       );
   for (const group of translation.schedules.flatMap(({ job }) => job.TaskGroups))
     simulate(group, { name: "report", role: "migrate", version: schedule ?? 0 }, pullSeconds);
+  for (const group of [...translation.oneShots, ...translation.schedules].flatMap(({ job }) => job.TaskGroups))
+    if (group.Name === file.slowWork?.name)
+      for (const task of group.Tasks ?? []) task.Env = { ...task.Env, RUN_MS: String(file.slowWork.seconds * 1000) };
   return translation;
 }
 

@@ -26,6 +26,7 @@ export class ReleasePromises {
   launch: Application | undefined;
   /** The versions of the web service whose new copies fail their checks. */
   readonly #brokenWeb = new Set<string | undefined>();
+  readonly #awaitedLaunches = new Map<string, (application: Application) => void>();
 
   constructor(private readonly siteOf: () => Site) {}
 
@@ -42,6 +43,11 @@ export class ReleasePromises {
     if (isAtOnce) this.#hasDomainBeenServed = false;
   }
 
+  /** Calls back at the service's next start. */
+  onceLaunched(service: string, callback: (application: Application) => void): void {
+    this.#awaitedLaunches.set(service, callback);
+  }
+
   onLaunch(application: Application): void {
     const { story, processes } = this.siteOf();
     const { group, nodeName, env } = application;
@@ -50,6 +56,10 @@ export class ReleasePromises {
     story.tell(`    ${group} starts on ${nodeName} (version ${release}${bug && `, ${bug}`})`);
     if (env["ROLE"] === "web" && this.#brokenWeb.has(release)) application.isSick = true;
     if (group === "report") this.launch = application;
+    const twin = env["ROLE"] === "migrate" ? processes.find((other) => other.group === group) : undefined;
+    if (twin) story.broken("a migration or a launch never runs twice at once", `${group} runs on ${twin.nodeName} too`);
+    this.#awaitedLaunches.get(group)?.(application);
+    this.#awaitedLaunches.delete(group);
     if (this.isRollingBack && (group === "migrate" || env["ROLE"] === "db"))
       story.broken("a rollback leaves migrations and databases alone", `${group} starts`);
     if (volume === "") return;

@@ -7,6 +7,7 @@ import { SimulatedProcess } from "../process.js";
 import type { Application } from "../product/nodes/application.js";
 import type { Violation } from "../violation.js";
 import { World } from "../world.js";
+import { playAbsence } from "./absence.js";
 import { type Interference, Killed, ReleaseCommand } from "./command.js";
 import {
   type ChangeName,
@@ -93,7 +94,14 @@ class Team {
     await this.site.start();
     inBackground(this.#watch());
     for (const [number, release] of this.script.releases.entries()) await this.#release(release, number);
-    if (this.#promises.differences().length === 0) return;
+    if (this.#promises.differences().length > 0) await this.#releaseCorrection();
+    if (!this.script.absence) return;
+    const team = { site: this.site, command: this.#command, promises: this.#promises };
+    this.#file = await playAbsence(team, this.script.absence, this.#file);
+    await this.#releaseCorrection();
+  }
+
+  async #releaseCorrection(): Promise<void> {
     this.site.story.tell("$ job run, with the corrected file");
     this.#promises.accept(this.#file);
     await this.#requireSuccess(await this.#command.run(this.#file, () => undefined));

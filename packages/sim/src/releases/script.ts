@@ -35,12 +35,26 @@ export interface ScriptedRelease {
   readonly rollback?: Pick<ScriptedRelease, "interruption"> | undefined;
 }
 
+/** After the last release, a node is away while it runs a migration or a launch. */
+export interface Absence {
+  /** The service. */
+  readonly work: "migrate" | "report";
+  readonly cause: "no agent" | "cut off";
+  /** From the start of the work. With 0, the servers do not learn of that start. */
+  readonly afterMs: number;
+  /** From the start of the work until the team tries to run it again. */
+  readonly seconds: number;
+  /** What the team does with the job or the file before that. */
+  readonly reaction: "nothing" | "change" | "stop" | "purge";
+}
+
 export interface ReleaseScript {
   readonly seed: number;
   /** How long the servers wait for an image. With a short time they give a release up before the command does. */
   readonly pullSeconds: number;
   /** The first one changes the first file, which has not been released. */
   readonly releases: readonly ScriptedRelease[];
+  readonly absence?: Absence | undefined;
 }
 
 export function releaseScriptOf(seed: number): ReleaseScript {
@@ -65,5 +79,18 @@ export function releaseScriptOf(seed: number): ReleaseScript {
     };
   };
   const pullSeconds = oneOf(random, 15, 15, 70);
-  return { seed, pullSeconds, releases: Array.from({ length: oneOf(random, 2, 3, 4) }, (_, number) => draw(number)) };
+  const releases = Array.from({ length: oneOf(random, 2, 3, 4) }, (_, number) => draw(number));
+  return { seed, pullSeconds, releases, absence: absenceOf(seed) };
+}
+
+function absenceOf(seed: number): Absence | undefined {
+  const random = new World(seed).randomFor("absences");
+  if (!chance(random, 0.4)) return undefined;
+  return {
+    work: oneOf(random, ...(["migrate", "report"] as const)),
+    cause: oneOf(random, ...(["no agent", "cut off"] as const)),
+    afterMs: oneOf(random, 0, 3000),
+    seconds: oneOf(random, 180, 180, 700),
+    reaction: oneOf(random, ...(["nothing", "change", "stop", "purge"] as const)),
+  };
 }
