@@ -1,11 +1,12 @@
 import type { RowOf } from "@steppe/api";
 import { failedEngines } from "@steppe/structs/container-engines";
 import { stopDelayReason } from "@steppe/structs/outcomes";
+import { removalAdvice } from "@steppe/structs/disconnect-policy";
 import { AllocClientStatus, isStopping, isUnreachableNode, wasInterrupted } from "@steppe/structs/status";
 
 import type { Invocation } from "../invocation.js";
 import { byId, type NamespacedId } from "../request.js";
-import { findLostThatMayRun, findNode, isUnreachable, removalAdvice } from "./unreachable.js";
+import { findLostThatMayRun, findNode, isUnreachable } from "./unreachable.js";
 import { commandFor, DONE, PATIENCE_MS, unfinished, type Verdict } from "./verdict.js";
 import { wait, waitingFor } from "./wait.js";
 

@@ -1,7 +1,7 @@
 // Allocations on nodes that do not respond. Their tasks may still run, and no report of their end can be expected.
 import { groupBy, NS_PER_MS, NS_PER_SECOND } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
-import { isLostButMayRun } from "@steppe/structs/disconnect-policy";
+import { isLostButMayRun, removalAdvice } from "@steppe/structs/disconnect-policy";
 import type { AllocationFacts } from "@steppe/structs/outcomes";
 import { AllocClientStatus, isUnreachableNode, NodeStatus, terminalStatus } from "@steppe/structs/status";
 
@@ -28,12 +28,6 @@ export function judgeUnreachable(left: readonly AllocationFacts[], outcome?: str
   const text = `${Name} may still run, because its node does not respond${others}`;
   return unfinished(outcome ? `${text}. ${outcome}` : text, next.join("\n    "));
 }
-
-/** How an operator tells the servers that a node runs nothing any more, one sentence for each line. */
-export const removalAdvice = ({ NodeName, NodeID }: Pick<AllocationFacts, "NodeName" | "NodeID">): string[] => [
-  `If the machine is gone for good, switch it off, and remove it with \`steppe cluster remove ${NodeName}\``,
-  `If \`steppe cluster machines\` does not list it, use \`steppe operator api -X PUT /v1/node/${NodeID}/purge\``,
-];
 
 /** Undefined if the node has been removed. */
 export const findNode = ({ api }: Invocation, id: string): Promise<Node | "denied" | undefined> =>

@@ -1,4 +1,4 @@
-import { type ExitResult, isNoRoom, isRecoverable } from "@steppe/drivers";
+import { isNoRoom, isRecoverable } from "@steppe/drivers";
 import { type Clock, formatDuration, NS_PER_MS, type Random } from "@steppe/shared";
 import { type Allocation, findGroup, JobType, type RestartPolicy } from "@steppe/structs";
 
@@ -12,9 +12,6 @@ export type RestartDecision =
 
 /** The task has either exited or failed to start. */
 export type TaskOutcome = { success: boolean } | { startFailed: true; recoverable: boolean };
-
-export const isSuccess = ({ exitCode, signal, message }: ExitResult): boolean =>
-  exitCode === 0 && signal === 0 && !message;
 
 /** Without room for its image, an allocation that would be replaced fails at once: another node may have room. */
 export function failedStart(error: unknown, { Job, TaskGroup }: Pick<Allocation, "Job" | "TaskGroup">): TaskOutcome {

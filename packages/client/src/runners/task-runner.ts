@@ -4,7 +4,6 @@ import type { Driver, ExitResult, TaskHandle } from "@steppe/drivers";
 import { errorMessage, inBackground, NS_PER_MS, pause } from "@steppe/shared";
 import {
   ENGINE_WAIT_EVENT,
-  MAX_TASK_EVENTS,
   type RollingRestart,
   type Task,
   type TaskState,
@@ -22,7 +21,7 @@ import * as events from "../tasks/task-events.js";
 import { newGate } from "../tasks/task-order.js";
 import { applyChangeMode } from "./change-mode.js";
 import { awaitEngine, findHandle } from "./engine-wait.js";
-import { failedStart, isSuccess, type RestartDecision, RestartTracker } from "./restart-tracker.js";
+import { failedStart, type RestartDecision, RestartTracker } from "./restart-tracker.js";
 import { recordLogTimes, rotateLogs } from "./task-log-files.js";
 import { isSuccess, withinRun } from "./task-exit.js";
 import { logTaskEvent } from "./task-log.js";
@@ -477,9 +476,8 @@ export class TaskRunner {
     const { clock, logger, allocation } = this.#options;
     const drafts = given.filter((draft) => draft !== undefined);
     for (const draft of drafts) logTaskEvent(logger, allocation, this.name, draft, this.#killed !== undefined);
-    const state = { ...this.state, ...patch.state };
-    const all = [...(state.Events ?? []), ...drafts.map((draft) => events.taskEvent(draft, clock))];
-    this.#stored = { ...this.#stored, ...patch, state: { ...state, Events: all.slice(-MAX_TASK_EVENTS) } };
+    const state = events.withEvents({ ...this.state, ...patch.state }, drafts, clock);
+    this.#stored = { ...this.#stored, ...patch, state };
     this.#options.onChange();
   }
 

@@ -4,9 +4,11 @@ import {
   ENGINE_WAIT_EVENT,
   DATABASE_WAIT_EVENT,
   EVICTION_EVENT,
+  MAX_TASK_EVENTS,
   RESOURCE_WAIT_EVENT,
   SHUTDOWN_DELAY_EVENT,
   type TaskEvent,
+  type TaskState,
   UNKNOWN_OUTCOME_EVENT,
 } from "@steppe/structs";
 
@@ -44,6 +46,11 @@ export type EventDraft = Partial<TaskEvent> & { Type: string; DisplayMessage: st
 
 export function taskEvent(draft: EventDraft, clock: Clock): TaskEvent {
   return { ...EMPTY_EVENT, ...draft, Details: draft.Details ?? {}, Time: draft.Time ?? nowNs(clock) };
+}
+
+export function withEvents(state: TaskState, drafts: readonly EventDraft[], clock: Clock): TaskState {
+  const all = [...(state.Events ?? []), ...drafts.map((draft) => taskEvent(draft, clock))];
+  return { ...state, Events: all.slice(-MAX_TASK_EVENTS) };
 }
 
 export const received = (): EventDraft => ({ Type: "Received", DisplayMessage: "Task received by client" });

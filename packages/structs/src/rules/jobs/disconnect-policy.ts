@@ -77,11 +77,17 @@ export function isExclusiveRun({ Job: job, TaskGroup: name }: Pick<Allocation, "
   return isComposeRun(job) && (job.ParentID !== "" || findGroup(job, name)?.Disconnect?.Replace === false);
 }
 
+type Placed = Pick<Allocation, "NodeName" | "NodeID">;
+
+/** How an operator tells the servers that a node runs nothing any more, as two sentences. */
+export const removalAdvice = ({ NodeName, NodeID }: Placed, command = "steppe cluster remove"): string[] => [
+  `If the machine is gone for good, switch it off, and remove it with \`${command} ${NodeName}\``,
+  `If \`steppe cluster machines\` does not list it, use \`steppe operator api -X PUT /v1/node/${NodeID}/purge\``,
+];
+
 /** How a team gets past an exclusive run whose node does not respond. */
-export const absentRunAdvice = ({ NodeName, NodeID }: Pick<Allocation, "NodeName" | "NodeID">): string =>
-  `Bring ${NodeName} back. If it is gone for good, switch it off, and run ` +
-  `\`steppe cluster remove -force ${NodeName}\`. If \`steppe cluster machines\` does not list it, use ` +
-  `\`steppe operator api -X PUT /v1/node/${NodeID}/purge\``;
+export const absentRunAdvice = (run: Placed): string =>
+  [`Bring ${run.NodeName} back`, ...removalAdvice(run, "steppe cluster remove -force")].join(". ");
 
 /** The policy that an allocation was placed with. */
 export function disconnectPolicy(alloc: Pick<Allocation, "Job" | "TaskGroup">): DisconnectPolicy {

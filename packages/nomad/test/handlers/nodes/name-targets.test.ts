@@ -1,4 +1,3 @@
-// A machine's containers and its proxy go on while its agent is away.
 import { afterEach, expect, test } from "@jest/globals";
 
 import { BeatingCluster, jobOf } from "./beating-cluster.js";
@@ -8,7 +7,7 @@ afterEach(() => cluster.loops.stop());
 
 test("a name leads to no unhealthy copy while the checks of the other one start again", async () => {
   cluster = await BeatingCluster.start();
-  const copies = await cluster.run(jobOf("web", { ...ROUTED, Count: 2 }));
+  const copies = await cluster.run(jobOf("web", { Networks: [{ Mode: "cluster" }], Count: 2 }));
   for (const [at, Health] of ["unknown", "unhealthy"].entries())
     await cluster.report(copies[at], "running", { TaskStates: { t: { State: "running", Health } } });
   await cluster.pass(1);
