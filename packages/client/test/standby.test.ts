@@ -60,7 +60,7 @@ async function startAgent({ clock = systemClock, listener = undefined, socketFil
     access: () => ({ nodeId: "own", secretId: SECRET, headers: {}, servers: known, listener }),
     report: (failure) => reports.push(failure),
     clock,
-    logger: { warn: () => undefined },
+    logger: { info: () => undefined, warn: () => undefined },
   });
   const handovers = [];
   agent.onHandover((handover) => handovers.push(handover));
@@ -91,16 +91,21 @@ test("follows the routes from the agent's exit until the next agent recalls it",
   await noProcess();
 });
 
-test("keeps the instances on its own machine while there is no other, but not for the domain's next owner", async () => {
+test("keeps the last instances on its own machine, but not once they are replaced or the domain has moved", async () => {
+  const UNAVAILABLE = "127.0.5.3:80";
   list(["127.0.0.1", "233.252.0.1"]);
   (await startAgent()).close();
   await routedTo("127.0.0.1:80 233.252.0.1:80");
-  list(["233.252.0.2"]);
-  await routedTo("233.252.0.2:80");
   list([]);
   await routedTo("127.0.0.1:80");
   list([], { Namespace: "other" });
-  await routedTo("127.0.5.3:80");
+  await routedTo(UNAVAILABLE);
+  for (const address of ["127.0.0.1", "233.252.0.2"]) {
+    list([address]);
+    await routedTo(`${address}:80`);
+  }
+  list([]);
+  await routedTo(UNAVAILABLE);
   rmSync(join(root, "ingress", INGRESS_CONFIGURATION_FILE));
   await noProcess();
 });

@@ -21,7 +21,7 @@ export class ProxyFollower implements Follower {
     ...Object.values(os.networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address)),
     ...routedVeths().map(({ address }) => address),
   ]);
-  /** By namespace and route: the instances on this node that the servers have last listed. */
+  /** By namespace and route: those of the last listed instances that are on this node. */
   #ownInstances = new Map<string, IngressInstance[]>();
 
   constructor(orders: ProxyOrders, context: FollowerContext) {
@@ -47,13 +47,16 @@ export class ProxyFollower implements Follower {
     return Promise.resolve({});
   }
 
-  /** The servers give up the instances of a node without an agent. They still run, and are better than none. */
+  /**
+   * The servers give up the instances of a node without an agent. Those still run, and are better than none until
+   * others have served in their place. After that they may be of a version that must not serve again.
+   */
   #withOwnInstances(routes: IngressRoutes): IngressRoutes {
     const before = this.#ownInstances;
     this.#ownInstances = new Map();
     const orOwn = (key: string, listed: IngressInstance[]): IngressInstance[] => {
       const own = listed.filter(({ Address }) => this.#ownAddresses.has(Address));
-      const kept = own.length > 0 ? own : (before.get(key) ?? []);
+      const kept = listed.length > 0 ? own : (before.get(key) ?? []);
       this.#ownInstances.set(key, kept);
       return listed.length > 0 ? listed : kept;
     };

@@ -97,13 +97,15 @@ export class Standby {
 
   async #takeOver(child?: Child): Promise<void> {
     const { socketFile, clock, logger } = this.#options;
+    const received = await requestHandover(socketFile, clock);
     // A child that sends no handover may have written routes, and died.
-    const handover = (await requestHandover(socketFile, clock)) ?? (child && {});
+    const handover = received ?? (child && {});
     child?.kill("SIGKILL");
     // A standby that has not responded exits when it misses its socket.
     await rm(socketFile, { force: true }).catch(() => undefined);
     await mkdir(path.dirname(socketFile), { recursive: true, mode: 0o700 }).catch(() => undefined);
-    if (handover?.failure) logger.warn("the standby could not update the node's routes", { reason: handover.failure });
+    if (received?.failure) logger.warn("the standby could not update the node's routes", { reason: received.failure });
+    else if (received) logger.info("the agent takes the node's routes over from its standby");
     for (const listener of this.#listeners) if (handover) listener(handover);
     this.#mayStart = true;
     this.#look();
