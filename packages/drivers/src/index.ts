@@ -22,6 +22,7 @@ export { boundPaths } from "./container/container-mounts.js";
 export { createDrivers } from "./create-drivers.js";
 export { DRIVER_FIELDS } from "./driver-fields.js";
 export { describeDrivers } from "./availability.js";
+export { closeDescriptors } from "./process/launch.js";
 export { sidecarCommand } from "./process/mesh-driver.js";
 export { killOrphans } from "./process/orphans.js";
 export { unreadDriverSettings } from "./unread-settings.js";

@@ -1,6 +1,6 @@
 // What the programs that outlive the node agent have in common.
 import { once } from "node:events";
-import { lstatSync, renameSync, rmSync } from "node:fs";
+import { closeSync, lstatSync, readdirSync, renameSync, rmSync, statSync } from "node:fs";
 import type { Server } from "node:net";
 
 import { systemClock } from "@steppe/shared";
@@ -13,6 +13,17 @@ const inodeOf = (file: string): number | undefined => lstatSync(file, { throwIfN
 /** Without a listener, this signal would open Node's debugger. */
 export function disableDebugger(): void {
   process.on("SIGUSR1", () => undefined);
+}
+
+/**
+ * LevelDB opens its files without close-on-exec. A program that has inherited them could write to the Raft log, and
+ * would keep the space of deleted ones in use. Call this before the program opens a file itself.
+ */
+export function closeInheritedFiles(): void {
+  const directory = process.platform === "linux" ? "/proc/self/fd" : "/dev/fd";
+  for (const name of readdirSync(directory))
+    if (Number(name) > 2 && statSync(`${directory}/${name}`, { throwIfNoEntry: false })?.isFile())
+      closeSync(Number(name));
 }
 
 export function dropPrivileges(uid: number, gid: number): void {

@@ -12,4 +12,4 @@ export {
   type Split,
   type UpstreamListener,
 } from "./messages.js";
-export { disableDebugger, HEARTBEAT_MS, takeOverSocket } from "./detached-process.js";
+export { closeInheritedFiles, disableDebugger, HEARTBEAT_MS, takeOverSocket } from "./detached-process.js";

@@ -5,7 +5,7 @@ import { randomInt } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:net";
 
-import { disableDebugger, dropPrivileges, takeOverSocket } from "./detached-process.js";
+import { closeInheritedFiles, disableDebugger, dropPrivileges, takeOverSocket } from "./detached-process.js";
 import { answerIngressQuery } from "./ingress-records.js";
 
 const NOBODY = 65534;
@@ -27,6 +27,7 @@ const server = createServer((socket) => {
 });
 
 disableDebugger();
+closeInheritedFiles();
 process.stdout.on("error", () => undefined);
 // Only the image knows the proxy's user, and no other user can reach this directory.
 process.umask(0);

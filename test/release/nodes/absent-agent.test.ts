@@ -23,6 +23,14 @@ unlessMissing(missingForSite).describe("a machine without its agent, with the se
   const failuresSince = async (sinceMs: number) => (await site.callsSince(sinceMs)).filter(({ error }) => error);
   const standbys = async () => (await machine.type("pgrep -x steppe-standby || true")).split("\n").filter(Boolean);
 
+  test("runs no process that outlives the agent and has a file of its databases open", async () => {
+    const names = "^(steppe-standby|steppe-names|/bin/sh -c .* tc-filter-supervisor|.*/ingress-resolver.js)";
+    const pids = (await machine.type(`pgrep -f '${names}' | grep -vx $$`)).trim().split("\n");
+    expect(pids.length).toBeGreaterThanOrEqual(4);
+    const open = await machine.type(`ls -l ${pids.map((pid) => `/proc/${pid}/fd`).join(" ")} 2>&1 || true`);
+    expect(open.split("\n").filter((line) => line.includes("/var/lib/steppe/"))).toEqual([]);
+  });
+
   test.each([
     ["is stopped", "systemctl stop steppe", "systemctl start steppe"],
     ["hangs", signal("STOP"), signal("CONT")],

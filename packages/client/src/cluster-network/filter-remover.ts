@@ -10,6 +10,7 @@ import { randomBytes } from "node:crypto";
 import { mkdir, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
 
+import { closeDescriptors } from "@steppe/drivers";
 import { leaveService, quoted } from "@steppe/linux";
 import { VXLAN_DEVICE, VXLAN_PORT } from "@steppe/structs";
 
@@ -74,6 +75,8 @@ ip link show ${VXLAN_DEVICE} && /bin/sh -c ${[SCRIPT, FILTER_REMOVER, subnet, ma
 export class FilterRemover {
   readonly #launcherFile: string;
   readonly #mac = `06${randomBytes(5).toString("hex").replace(/../g, ":$&")}`;
+  /** Keeps the files of the agent's databases from the shell. */
+  #prefix: readonly string[] = [];
   #supervisor: ChildProcess | undefined;
   /** Undefined after `release`. */
   #subnet: string | undefined;
@@ -92,6 +95,7 @@ export class FilterRemover {
 
   /** Starts the shell unless it runs, and makes that of an earlier agent exit. @throws `networkFailed` */
   async watch({ subnet, own }: Layout): Promise<void> {
+    this.#prefix = await closeDescriptors(3);
     const neighbor = [own.Assigned, "lladdr", this.#mac, "dev", VXLAN_DEVICE, "nud", "permanent"];
     if (own.Assigned !== this.#entryAddress) await runProgram("ip", ["neighbor", "replace", ...neighbor]);
     if (subnet !== this.#subnet || !this.#supervisor?.pid) await this.#start(subnet);
@@ -106,7 +110,16 @@ export class FilterRemover {
   }
 
   async #start(subnet: string): Promise<void> {
-    const supervisor = spawn("/bin/sh", ["-c", SUPERVISOR, "tc-filter-supervisor", subnet, this.#mac], {
+    const [program, ...args] = [
+      ...this.#prefix,
+      "/bin/sh",
+      "-c",
+      SUPERVISOR,
+      "tc-filter-supervisor",
+      subnet,
+      this.#mac,
+    ];
+    const supervisor = spawn(program, args, {
       env: { PATH: PROGRAM_PATH, SCRIPT, NAME: FILTER_REMOVER },
       cwd: "/",
       detached: true,

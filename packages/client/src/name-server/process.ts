@@ -4,7 +4,7 @@ import { statSync } from "node:fs";
 import { createServer, type Socket } from "node:net";
 
 import { errorMessage, inBackground, KeyedMutex, Semaphore } from "@steppe/shared";
-import { disableDebugger, readMessages, takeOverSocket } from "@steppe/sidecar";
+import { closeInheritedFiles, disableDebugger, readMessages, takeOverSocket } from "@steppe/sidecar";
 
 import { type Heartbeat, MESSAGE_CHARACTERS_MAX, type ServedNetwork, type ServeResult } from "./messages.js";
 import { serveNames } from "./queries.js";
@@ -62,6 +62,7 @@ function follow(agent: Socket): void {
 
 process.title = "steppe-names";
 disableDebugger();
+closeInheritedFiles();
 // The agent that starts this process keeps the pipe open until it has connected.
 process.stdin.resume();
 await takeOverSocket(createServer(follow), socketFile, () => {

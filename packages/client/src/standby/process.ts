@@ -7,7 +7,7 @@
 import { createServer, type Socket } from "node:net";
 
 import { leaveService } from "@steppe/linux";
-import { disableDebugger, readMessages, takeOverSocket } from "@steppe/sidecar";
+import { closeInheritedFiles, disableDebugger, readMessages, takeOverSocket } from "@steppe/sidecar";
 
 import type { Followers } from "./followers.js";
 import { MESSAGE_CHARACTERS_MAX, type Update } from "./messages.js";
@@ -44,6 +44,7 @@ async function handOver(agent: Socket): Promise<void> {
 
 process.title = "steppe-standby";
 disableDebugger();
+closeInheritedFiles();
 process.stdout.on("error", () => undefined);
 await leaveService(process.pid);
 await takeOverSocket(

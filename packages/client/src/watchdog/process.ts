@@ -10,7 +10,7 @@ import { leaveService } from "@steppe/linux";
 import { inBackground, sleep, systemClock as clock, WriteBack } from "@steppe/shared";
 import { withChecksum } from "@steppe/shared/checksum";
 import { writeDurably } from "@steppe/shared/small-file";
-import { disableDebugger, readMessages, takeOverSocket } from "@steppe/sidecar";
+import { closeInheritedFiles, disableDebugger, readMessages, takeOverSocket } from "@steppe/sidecar";
 
 import { MESSAGE_CHARACTERS_MAX, type Orders, SOCKET_FILE, STOPS_FILE, uptimeMs } from "./messages.js";
 import { StopSchedule } from "./stop-schedule.js";
@@ -47,6 +47,7 @@ async function exitIfDone(): Promise<void> {
 
 process.title = "steppe-watchdog";
 disableDebugger();
+closeInheritedFiles();
 await leaveService(process.pid);
 await takeOverSocket(
   createServer((agent) => follow(agent, agent)),
