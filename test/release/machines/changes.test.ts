@@ -110,8 +110,15 @@ unlessMissing(missingForMachines).describe("machines that change", () => {
     await first.type("steppe cluster remove -yes -force node-1");
   });
 
-  test("a purge empties a data directory that is a disk of its own", async () => {
+  test("a purge empties a data directory that is a disk of its own, unless a task has a mount in it", async () => {
     await node.type("systemctl stop steppe; mount -t tmpfs tmpfs /var/lib/steppe; mkdir /var/lib/steppe/tls");
+    await node.type(
+      "cd /var/lib/steppe; mkdir secrets csi; mount -t tmpfs steppe-secrets secrets; mount -t tmpfs x csi",
+    );
+    await expect(node.type("dpkg --purge steppe 2>&1")).rejects.toThrow(
+      /Nothing was deleted.*\n\/var\/lib\/steppe\/csi\n/,
+    );
+    await node.type("ls /var/lib/steppe/tls; umount /var/lib/steppe/csi");
     expect(await node.type("dpkg --purge steppe >&2; ls -A /var/lib/steppe; [ ! -e /etc/steppe.d ]")).toBe("");
     await node.powerOff();
   });
