@@ -1,6 +1,6 @@
 // Ends a version of the main job that has failed, and follows the version that takes its place.
 import { must } from "@steppe/shared";
-import { deploymentActive, findGroup, isCanary, type Job, type TaskGroup } from "@steppe/structs";
+import { type AllocListStub, deploymentActive, findGroup, isCanary, type Job, type TaskGroup } from "@steppe/structs";
 
 import { copiesOf, deploymentOf, hasPassed, isHealthy, lacksCopies } from "./copies.js";
 import { hasStoppedDatabase } from "./databases.js";
@@ -11,8 +11,14 @@ import { followsFailure, takesFrom } from "./releases.js";
 import { type Correction, correctionOf, isDue } from "./resumption.js";
 import { obstacleOf, REVERT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
 
-const adviceOf = ({ release }: Watch): string =>
-  release.IsRollback ? "Choose another release, or run a corrected file" : "Correct the file, and run it again";
+const awayCopyOf = ({ allocations }: ObservedJob): AllocListStub | undefined =>
+  allocations.find((each) => each.ClientStatus === "unknown" && each.DesiredStatus === "run");
+
+function adviceOf({ release, main, own }: Watch): string {
+  const away = own.failure?.code === 2 ? awayCopyOf(main) : undefined;
+  if (away) return `Run the same command again when the node ${away.NodeName} is back`;
+  return release.IsRollback ? "Choose another release, or run a corrected file" : "Correct the file, and run it again";
+}
 
 type Registration = (groups: readonly TaskGroup[]) => Step;
 
@@ -125,7 +131,7 @@ function followSuccessor(watch: Watch, failed: Job, current: Job, registration: 
       ? `Going forward again with what had not failed: ${resumed.join(", ")}`
       : "Returning to the version before",
   );
-  const away = main.allocations.find((each) => each.ClientStatus === "unknown" && each.DesiredStatus === "run");
+  const away = awayCopyOf(main);
   if (away)
     watch.showProgress(
       "revert node",

@@ -246,6 +246,13 @@ class Rollout {
     const withoutNode = version.TaskGroups.filter((group) => this.#lacksNode(group));
     const explained = withoutNode.filter((group) => this.#absenceOf(group));
     for (const group of explained) watch.showProgress(`${group.Name} room`, `${group.Name}: ${this.#absenceOf(group)}`);
+    const held = evaluation?.AwaitedJobs?.find(({ Group }) => named(explained, Group) && !named(this.#changed, Group));
+    if (held)
+      watch.showProgress(
+        "held",
+        `${held.TaskGroup} waits for ${held.Group}. If that still serves, as it does while only its agent is away, ` +
+          `use \`steppe compose up --no-deps ${held.TaskGroup}\``,
+      );
     const groups = this.#unplaced.filter((name) => !named(explained, name));
     if (evaluation) watch.notes.push({ kind: "obstacles", evaluation, groups });
     const isAwaited = ({ Name }: TaskGroup): boolean =>

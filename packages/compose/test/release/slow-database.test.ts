@@ -144,3 +144,15 @@ test.each([
   expect((DependsOn ?? []).map(({ Group }) => Group)).toEqual(waits ? ["db"] : []);
   expect(notes.some(({ text }) => text?.startsWith("db is down, so web does not depend on it"))).toBe(!waits);
 });
+
+test("a release that waits for a dependency on an absent node names the way past it", () => {
+  const file = (tag: number) => [CACHE(1), `web: { image: "app:${tag}", depends_on: [db] }`];
+  const observed = clusterWith([file(2), file(1)], { isStable: false });
+  const main = observed.jobs.get("shop")!;
+  Object.assign(main.allocations[0], { ClientStatus: "unknown", NodeName: "m3" });
+  main.allocations.pop();
+  main.evaluations.push({ Status: "blocked", ModifyIndex: 900, AwaitedJobs: [{ TaskGroup: "web", Group: "db" }] });
+  const situation = new Situation(wantedOf(file(2)), observed, { watchedMs: 0, own: { released: ["db", "web"] } }, {});
+  judgeVersion(situation, main.versions[0]);
+  expect(situation.notes.map(({ text }) => text)).toContainEqual(expect.stringContaining("up --no-deps web"));
+});
