@@ -80,7 +80,7 @@ export const httpErrors = defineErrors({
   nodeStarting: { message: "The node agent is starting: retry in a moment", status: 503 },
   portInUse: {
     message:
-      "Cannot listen on {host}:{port} for HTTP: the port is in use. Stop the program that holds it, or set ports.http",
+      "Cannot listen on {host}:{port} for HTTP: the port is in use. Stop the program that holds it, or set ports.http, or the port of consul_api or controller_api if it is theirs",
   },
   listenFailed: { message: "Cannot listen on {host}:{port} for HTTP: {reason}" },
 });
