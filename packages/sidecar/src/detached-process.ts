@@ -40,13 +40,14 @@ export async function takeOverSocket(
   server: Server,
   socketFile: string,
   onHeartbeat: (hasSocket: boolean) => void,
+  intervalMs = HEARTBEAT_MS,
 ): Promise<void> {
   const ownFile = `${socketFile}.${process.pid}`;
   rmSync(ownFile, { force: true });
   await once(server.listen(ownFile), "listening");
   const own = inodeOf(ownFile);
   renameSync(ownFile, socketFile);
-  systemClock.every(HEARTBEAT_MS, () => {
+  systemClock.every(intervalMs, () => {
     const current = inodeOf(socketFile);
     if (current !== undefined && current !== own) process.exit(0);
     onHeartbeat(current !== undefined);

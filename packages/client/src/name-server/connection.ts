@@ -8,10 +8,16 @@ import { findPackageFile } from "@steppe/shared/package-file";
 import { readMessages } from "@steppe/sidecar";
 
 import { startDetached, watchHeartbeats } from "./detached-process.js";
-import { type Heartbeat, MESSAGE_CHARACTERS_MAX, type ServedNetwork, type ServeResult } from "./messages.js";
+import {
+  type Heartbeat,
+  HEARTBEAT_INTERVAL_MS,
+  MESSAGE_CHARACTERS_MAX,
+  type ServedNetwork,
+  type ServeResult,
+} from "./messages.js";
 
 const RESPONSE_TIMEOUT_MS = 90_000;
-const MISSED_HEARTBEATS_MAX = { starting: 15, running: 15 };
+const MISSED_HEARTBEATS_MAX = { starting: 5, running: 5 };
 
 /** The agent's connection to the name server's process. */
 export class NameServerConnection {
@@ -28,7 +34,7 @@ export class NameServerConnection {
       if ("pid" in received) this.#pid = received.pid;
       else this.#pending.get(received.file)?.(received.error);
     });
-    watchHeartbeats(socket, systemClock, MISSED_HEARTBEATS_MAX, () => this.#endStalledProcess());
+    watchHeartbeats(socket, systemClock, MISSED_HEARTBEATS_MAX, () => this.#endStalledProcess(), HEARTBEAT_INTERVAL_MS);
     socket.on("error", () => undefined);
     socket.on("close", () => {
       for (const finish of this.#pending.values()) finish("its process has exited");

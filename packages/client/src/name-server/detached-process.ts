@@ -23,8 +23,9 @@ export function watchHeartbeats(
   clock: Clock,
   missedMax: Record<"starting" | "running", number>,
   onStall: () => void,
+  intervalMs = HEARTBEAT_MS,
 ): void {
   let remaining = missedMax.starting;
-  const timer = clock.every(HEARTBEAT_MS, () => --remaining === 0 && onStall(), BACKGROUND);
+  const timer = clock.every(intervalMs, () => --remaining === 0 && onStall(), BACKGROUND);
   source.on("data", () => (remaining = missedMax.running)).on("close", () => timer.clear());
 }

@@ -21,7 +21,10 @@ export interface ServeResult {
   readonly error?: string;
 }
 
-/** The process sends this each second, also to an agent that has not started it. */
+/** Each heartbeat wakes two processes, which is most of what the name server costs an idle node. */
+export const HEARTBEAT_INTERVAL_MS = 3000;
+
+/** The process sends this in that interval, also to an agent that has not started it. */
 export interface Heartbeat {
   readonly pid: number;
 }

@@ -6,7 +6,13 @@ import { createServer, type Socket } from "node:net";
 import { errorMessage, inBackground, KeyedMutex, Semaphore } from "@steppe/shared";
 import { closeInheritedFiles, disableDebugger, readMessages, takeOverSocket } from "@steppe/sidecar";
 
-import { type Heartbeat, MESSAGE_CHARACTERS_MAX, type ServedNetwork, type ServeResult } from "./messages.js";
+import {
+  type Heartbeat,
+  HEARTBEAT_INTERVAL_MS,
+  MESSAGE_CHARACTERS_MAX,
+  type ServedNetwork,
+  type ServeResult,
+} from "./messages.js";
 import { serveNames } from "./queries.js";
 import { openNameSockets } from "./sockets.js";
 
@@ -60,14 +66,16 @@ function follow(agent: Socket): void {
   });
 }
 
+function beat(): void {
+  for (const file of listeners.keys()) closeIfRemoved(file);
+  if (listeners.size + agents.size === 0 && process.stdin.closed) process.exit();
+  for (const agent of agents) if (agent.writableLength === 0) send(agent, { pid: process.pid });
+}
+
 process.title = "steppe-names";
 disableDebugger();
 closeInheritedFiles();
 // The agent that starts this process keeps the pipe open until it has connected.
 process.stdin.resume();
-await takeOverSocket(createServer(follow), socketFile, () => {
-  for (const file of listeners.keys()) closeIfRemoved(file);
-  if (listeners.size + agents.size === 0 && process.stdin.closed) process.exit();
-  for (const agent of agents) if (agent.writableLength === 0) send(agent, { pid: process.pid });
-});
+await takeOverSocket(createServer(follow), socketFile, beat, HEARTBEAT_INTERVAL_MS);
 process.stdout.write("listening");
