@@ -2,7 +2,7 @@ import { type Clock, must, systemClock, systemRandom } from "@steppe/shared";
 import { createClient, type Client, type ClientStats } from "@steppe/client";
 import { CONSUL_API_VERSION } from "@steppe/consul";
 import { AuditLog, type Middleware } from "@steppe/pipeline";
-import { openDataDirectory } from "@steppe/storage";
+import { lockFileOf, openDataDirectory } from "@steppe/storage";
 import type { Logger } from "winston";
 
 import { overdueCertificateMs } from "./apis/certificate-metric.js";
@@ -197,6 +197,7 @@ function makeClient(
     preferredServers: () => (own.length > 0 ? own : chosenServers.current),
     onReconnect,
     dataDir: configuration.dataDir,
+    lockFile: lockFileOf(configuration.dataDir),
     clock,
     random,
     logger,

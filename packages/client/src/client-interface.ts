@@ -20,6 +20,8 @@ export interface ClientOptions {
   onServersUnreachable?: () => void;
   /** The agent's data directory: the client uses `client/` and `alloc/` in it. */
   dataDir: string;
+  /** The file in it that a running agent has locked. */
+  lockFile?: string;
   clock: Clock;
   random: Random;
   logger: Logger;

@@ -10,6 +10,7 @@ import { INGRESS_CONFIGURATION_FILE } from "@steppe/structs";
 
 import { killProcessesOf, listProcessesOf } from "../../../test/support/leaks.mjs";
 import { until } from "../../../test/support/until.js";
+import { lockFileOf, openDataDirectory } from "../../storage/src/index.js";
 import { Standby } from "../src/standby/standby.js";
 import { removeTemporaryDirectories, temporaryDirectory } from "./fixtures.js";
 
@@ -18,7 +19,7 @@ const listen = async (server: Server, port = 0) => (await once(server.listen(por
 
 let root: string;
 let servers: Server;
-let routes: { index: number; body: object };
+let routes: { index: number; body: object; isRemoved?: boolean };
 let queries: number;
 let agents: Standby[];
 let reports: (string | undefined)[];
@@ -31,12 +32,15 @@ function list(addresses: string[], { Namespace = "shop", IsDrained = false } = {
 beforeEach(async () => {
   [root, routes, queries, agents, reports] = [await temporaryDirectory(), { index: 0, body: {} }, 0, [], []];
   mkdirSync(join(root, "ingress"));
+  mkdirSync(join(root, "lock"));
+  writeFileSync(lockFileOf(root), "");
   writeFileSync(join(root, "ingress", INGRESS_CONFIGURATION_FILE), "");
   list(["233.252.0.1"]);
   servers = await listen(
     createServer((request, response) => {
       const url = new URL(request.url, "http://servers");
       if (request.headers["x-steppe-node-secret"] !== SECRET) return void response.writeHead(403).end();
+      if (routes.isRemoved) return void response.writeHead(404).end("node not found");
       if (url.pathname !== "/v1/node/own/ingress/routes") return void response.end('"leader"');
       queries++;
       response.setHeader("X-Nomad-Index", routes.index).end(JSON.stringify(routes.body));
@@ -51,13 +55,20 @@ afterEach(async () => {
   await removeTemporaryDirectories();
 });
 
-async function startAgent({ clock = systemClock, listener = undefined, socketFile = join(root, "socket") } = {}) {
+async function startAgent({ clock = systemClock, socketFile = join(root, "socket"), ...access } = {}) {
   const address = `127.0.0.1:${servers.address().port}`;
   const known = [{ address, isEncrypted: false, isOnThisMachine: false }];
   const agent = new Standby({
     socketFile,
     workingDirectory: root,
-    access: () => ({ nodeId: "own", secretId: SECRET, headers: {}, servers: known, listener }),
+    access: () => ({
+      nodeId: "own",
+      secretId: SECRET,
+      headers: {},
+      servers: known,
+      lockFile: lockFileOf(root),
+      ...access,
+    }),
     report: (failure) => reports.push(failure),
     clock,
     logger: { info: () => undefined, warn: () => undefined },
@@ -110,15 +121,26 @@ test("keeps the last instances on its own machine, but not once they are replace
   await noProcess();
 });
 
-test("writes nothing while an agent serves that does not recall it", async () => {
-  const older = await listen(createServer());
+test("writes nothing beside an agent that does not recall it, but does beside another program on its port", async () => {
+  const [port, data] = [await listen(createServer()), await openDataDirectory(join(root, "data"))];
   let probes = 0;
-  older.on("connection", () => probes++);
-  (await startAgent({ listener: { host: "127.0.0.1", port: older.address().port } })).close();
+  port.on("connection", () => probes++);
+  const listener = { host: "127.0.0.1", port: port.address().port };
+  (await startAgent({ listener, lockFile: lockFileOf(data.path) })).close();
   await until(() => probes >= 2, "two steps");
   expect(existsSync(join(root, "ingress", "routes"))).toBe(false);
-  older.close();
+  await data.close();
   await routedTo("233.252.0.1:80");
+  port.close();
+});
+
+test("reports a proxy as unhealthy once its node is removed, and exits when the data directory is", async () => {
+  (await startAgent()).close();
+  await until(() => fileOf("health") === "200", "the health");
+  routes.isRemoved = true;
+  await until(() => fileOf("health") === "503", "the refusal");
+  rmSync(lockFileOf(root));
+  await noProcess();
 });
 
 test("does the work of an agent that hangs, and is replaced when that continues", async () => {

@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 import { mkdir, mkdtemp, readdir, rm, stat, symlink } from "node:fs/promises";
-import { join, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 
 import { errorMessage, isDiskFull, isUUID, type Random, SteppeError, systemRandom } from "@steppe/shared";
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
@@ -118,9 +118,12 @@ function parseFormat(text: string): number | undefined {
   }
 }
 
+/** The file that the agent of a data directory has locked. */
+export const lockFileOf = (path: string): string => join(path, "lock", "LOCK");
+
 async function acquireLock(path: string): Promise<Database> {
   try {
-    const lock = join(path, "lock");
+    const lock = dirname(lockFileOf(path));
     return await openLockDatabase(lock).catch((error: unknown) => {
       if (!isDiskFull(error)) throw error;
       return openLockInMemory(lock, error);

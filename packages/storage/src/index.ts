@@ -1,5 +1,6 @@
 export {
   type DataDirectory,
+  lockFileOf,
   openDataDirectory,
   openDataDirectoryToRead,
   readNodeId,

@@ -30,6 +30,11 @@ export class IngressQueries {
     return this.#queries.read(this.#certificates).value as IngressCertificates | null;
   }
 
+  /** Whether the servers refuse the routes, because they have removed the node or given up its proxy. */
+  isRefused(): boolean {
+    return /^Unexpected response code: 40[34]/.test(this.#queries.failureOf(this.#routes));
+  }
+
   /** Why a part is missing, unless it is only still being read. */
   obstacle(): string | undefined {
     const both = [this.#routes, this.#certificates];

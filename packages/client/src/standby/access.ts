@@ -20,6 +20,7 @@ interface Agent extends OwnRow {
   readonly tls?: JsonTransportOptions["tls"];
   readonly portableTls?: () => PortableTls;
   readonly httpAdvertiseAddress: string;
+  readonly lockFile?: string;
   readonly listeners?: readonly Listener[];
   /** The client's state directory. */
   readonly directory: string;
@@ -40,7 +41,16 @@ export function createStandby(agent: Agent): Standby {
   });
 }
 
-function accessOf({ identity, pool, tls, portableTls, httpAdvertiseAddress, listeners: [http] = [] }: Agent): Access {
+function accessOf(agent: Agent): Access {
+  const {
+    identity,
+    pool,
+    tls,
+    portableTls,
+    httpAdvertiseAddress,
+    listeners: [http] = [],
+    lockFile = agent.directory,
+  } = agent;
   const ownHost = splitAddress(httpAdvertiseAddress).host;
   const servers = pool.addresses().map((address) => ({
     address,
@@ -52,5 +62,5 @@ function accessOf({ identity, pool, tls, portableTls, httpAdvertiseAddress, list
     port: http.port,
   };
   const { nodeId, secretId } = identity;
-  return { nodeId, secretId, headers: pool.agentHeaders, servers, tls: portableTls?.(), listener };
+  return { nodeId, secretId, headers: pool.agentHeaders, servers, tls: portableTls?.(), lockFile, listener };
 }

@@ -1,4 +1,4 @@
-import { connect } from "node:net";
+import { existsSync } from "node:fs";
 
 import { createJsonTransport, peerTlsOf } from "@steppe/api";
 import { errorMessage, inBackground, type Logger, pause, systemClock as clock, systemRandom } from "@steppe/shared";
@@ -7,6 +7,7 @@ import { ServerPool } from "../servers/server-pool.js";
 import type { Follower, FollowerContext } from "./follower.js";
 import type { Access, Handover, Orders } from "./messages.js";
 import { NetworkFollower } from "./network-follower.js";
+import { hasNextAgent } from "./next-agent.js";
 import { ProxyFollower } from "./proxy-follower.js";
 
 const STEP_INTERVAL_MS = 1000;
@@ -58,14 +59,13 @@ export class Followers {
   }
 
   async #run(): Promise<void> {
-    const { listener } = this.#access;
     let aloneAtMs = clock.monotonicMs();
     while (!this.#stop.signal.aborted) {
       this.#change = new AbortController();
-      const needed = this.#followers.filter((follower) => follower.isNeeded());
+      // The credentials must not outlast the data directory.
+      const needed = existsSync(this.#access.lockFile) ? this.#followers.filter((one) => one.isNeeded()) : [];
       // The next agent may be older than the standby, and write without recalling it. Or it may fail to start.
-      const hasNextAgent = listener && this.#surroundings.hasAgentExited() && (await accepts(listener));
-      if (!hasNextAgent) {
+      if (!this.#surroundings.hasAgentExited() || !(await hasNextAgent(this.#access))) {
         aloneAtMs = clock.monotonicMs();
         const results = await Promise.allSettled(needed.map((follower) => follower.step()));
         const failed = results.find((result) => result.status === "rejected");
@@ -98,12 +98,4 @@ function poolOf({ servers, tls, secretId, headers }: Access): ServerPool {
     agentHeaders: () => headers,
     logger,
   });
-}
-
-function accepts(address: NonNullable<Access["listener"]>): Promise<boolean> {
-  const socket = connect({ ...address, timeout: STEP_INTERVAL_MS });
-  return new Promise<boolean>((resolve) => {
-    socket.on("connect", () => resolve(true));
-    for (const event of ["error", "timeout"]) socket.on(event, () => resolve(false));
-  }).finally(() => socket.destroy());
 }

@@ -19,7 +19,8 @@ export interface Access {
     readonly isOnThisMachine: boolean;
   }[];
   readonly tls: PortableTls | undefined;
-  /** Where the agent serves HTTP, and so would the next one. */
+  /** The agent has locked this file and serves HTTP there, and so would the next one. */
+  readonly lockFile: string;
   readonly listener: { readonly host: string; readonly port: number } | undefined;
 }
 

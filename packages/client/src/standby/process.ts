@@ -7,17 +7,18 @@
 import { createServer, type Socket } from "node:net";
 
 import { leaveService } from "@steppe/linux";
+import { systemClock } from "@steppe/shared";
 import { closeInheritedFiles, disableDebugger, readMessages, takeOverSocket } from "@steppe/sidecar";
 
 import type { Followers } from "./followers.js";
 import { MESSAGE_CHARACTERS_MAX, type Update } from "./messages.js";
 
 /** The agent recalls its standby after a shorter stall, so the two never write at once. */
-const MISSED_HEARTBEATS_MAX = 4;
+const SILENCE_MS = 3000;
+const SOCKET_CHECK_MS = 10_000;
 
 const [, , socketFile = ""] = process.argv;
 let known: Update = {};
-let missedHeartbeats = 0;
 let followers: Promise<Followers> | undefined;
 let isHandingOver = false;
 
@@ -47,17 +48,13 @@ disableDebugger();
 closeInheritedFiles();
 process.stdout.on("error", () => undefined);
 await leaveService(process.pid);
-await takeOverSocket(
-  createServer((agent) => void handOver(agent).catch(exit)),
-  socketFile,
-  (hasSocket) => {
-    // No agent could recall this process any more.
-    if (!hasSocket) exit();
-    if (++missedHeartbeats >= MISSED_HEARTBEATS_MAX) begin();
-  },
-);
+const server = createServer((agent) => void handOver(agent).catch(exit));
+// Without the socket, no agent could recall this process.
+await takeOverSocket(server, socketFile, (hasSocket) => hasSocket || exit(), SOCKET_CHECK_MS);
+let silence = systemClock.after(SILENCE_MS, begin);
 process.stdin.on("error", () => undefined).on("close", begin);
 readMessages(process.stdin, MESSAGE_CHARACTERS_MAX, (update) => {
   known = { ...known, ...update };
-  missedHeartbeats = 0;
+  silence.clear();
+  silence = systemClock.after(SILENCE_MS, begin);
 });

@@ -7,7 +7,7 @@ import { INGRESS_CONFIGURATION_FILE, type IngressInstance, type IngressRoutes } 
 
 import { DeadInstances } from "../https/dead-instances.js";
 import { IngressQueries } from "../https/ingress-queries.js";
-import { routeFiles } from "../https/proxy-files.js";
+import { FILES, routeFiles } from "../https/proxy-files.js";
 import type { Follower, FollowerContext } from "./follower.js";
 import type { Handover, ProxyOrders } from "./messages.js";
 
@@ -34,10 +34,13 @@ export class ProxyFollower implements Follower {
   }
 
   async step(): Promise<void> {
+    const { configured, routeSets } = this.#orders;
     const listed = this.#queries.routes();
+    // A load balancer must not choose a proxy that no release reaches.
+    if (this.#queries.isRefused()) return await this.#write(new Map([[FILES.health, "503"]]));
     if (!listed) return;
     const routes = this.#withOwnInstances(listed);
-    const write = (): Promise<void> => this.#write(routes);
+    const write = (): Promise<void> => this.#write(routeFiles(routes, configured, this.#dead.addresses, routeSets));
     await write();
     await this.#dead.probe(routes, write);
   }
@@ -68,9 +71,8 @@ export class ProxyFollower implements Follower {
     return { ...routes, Routes };
   }
 
-  async #write(routes: IngressRoutes): Promise<void> {
-    const { root, directory, mode, owner, configured, routeSets } = this.#orders;
-    const files = routeFiles(routes, configured, this.#dead.addresses, routeSets);
+  async #write(files: ReadonlyMap<string, string>): Promise<void> {
+    const { root, directory, mode, owner } = this.#orders;
     for (const [file, content] of files) {
       if (this.#written.get(file) === content) continue;
       await writeTaskFile({ root, path: path.join(directory, file), content, mode, owner });

@@ -11,7 +11,7 @@ import { HEARTBEAT_MS, readMessages } from "@steppe/sidecar";
 import { startDetached } from "../name-server/detached-process.js";
 import { type Access, type Handover, MESSAGE_CHARACTERS_MAX, type Orders } from "./messages.js";
 
-/** The standby begins after at least three seconds without a heartbeat. */
+/** The standby begins after three seconds without a heartbeat. */
 const STALL_MS = 2500;
 const RECALL_TIMEOUT_MS = 10_000;
 const RESTART_DELAY_MS = 2000;
