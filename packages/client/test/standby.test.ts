@@ -24,9 +24,9 @@ let queries: number;
 let agents: Standby[];
 let reports: (string | undefined)[];
 
-function list(addresses: string[], { Namespace = "shop", IsDrained = false } = {}): void {
+function list(addresses: string[], { IsDrained = false } = {}): void {
   const Instances = addresses.map((Address) => ({ Address, Port: 80 }));
-  routes = { index: routes.index + 1, body: { Routes: [{ Domain: "shop.test", Namespace, Instances }], IsDrained } };
+  routes = { index: routes.index + 1, body: { Routes: [{ Domain: "shop.test", Instances }], IsDrained } };
 }
 
 beforeEach(async () => {
@@ -102,21 +102,9 @@ test("follows the routes from the agent's exit until the next agent recalls it",
   await noProcess();
 });
 
-test("keeps the last instances on its own machine, but not once they are replaced or the domain has moved", async () => {
-  const UNAVAILABLE = "127.0.5.3:80";
-  list(["127.0.0.1", "233.252.0.1"]);
+test("exits when the proxy's files are gone", async () => {
   (await startAgent()).close();
-  await routedTo("127.0.0.1:80 233.252.0.1:80");
-  list([]);
-  await routedTo("127.0.0.1:80");
-  list([], { Namespace: "other" });
-  await routedTo(UNAVAILABLE);
-  for (const address of ["127.0.0.1", "233.252.0.2"]) {
-    list([address]);
-    await routedTo(`${address}:80`);
-  }
-  list([]);
-  await routedTo(UNAVAILABLE);
+  await routedTo("233.252.0.1:80");
   rmSync(join(root, "ingress", INGRESS_CONFIGURATION_FILE));
   await noProcess();
 });

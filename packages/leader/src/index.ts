@@ -50,7 +50,15 @@ export { MachineManager, nodesByMachine, rotateMachineAuthority } from "./machin
 export { CertificateManager } from "./https/certificate-manager.js";
 export { domainStatuses, ingressProblem, isDomainWanted } from "./https/domain-status.js";
 export { domainRows, renewalTimeMs, usableCertificate } from "./https/order-schedule.js";
-export { instancesOf, isProxyServing, namedDomains, namedRoutes, proxiesOf } from "./https/routes.js";
+export {
+  instancesOf,
+  isProxyServing,
+  lostInstancesOf,
+  namedDomains,
+  namedRoutes,
+  proxiesOf,
+  type RouteInstance,
+} from "./https/routes.js";
 export { servingInstances } from "./services/serving-instances.js";
 export { heartbeatIntervalMs } from "./nodes/heartbeat-times.js";
 export type { MachineProbe } from "./nodes/heartbeats.js";

@@ -1,5 +1,12 @@
 export { SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
-export { availability, DisruptionBudget, isKnownToServe, isRestarting, withoutSilentCopies } from "./availability.js";
+export {
+  areInterchangeable,
+  availability,
+  DisruptionBudget,
+  isKnownToServe,
+  isRestarting,
+  withoutSilentCopies,
+} from "./availability.js";
 export { StopReason } from "./reconciliation/stop-reasons.js";
 export { constraintHolds, describeConstraint, resolveTarget } from "./nodes/constraints.js";
 export { admittedChildren, isWaiting, waitingChildren } from "./reconciliation/launch-queue.js";

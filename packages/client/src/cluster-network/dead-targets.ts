@@ -14,7 +14,7 @@ const PROBE_TIMEOUT_MS = 500;
 export function findDeadTargets(layout: Layout, known: readonly string[]): Promise<string[]> {
   const silent = [...layout.groups.values()]
     .flat()
-    .flatMap(({ SilentTargets = [] }) => SilentTargets)
+    .flatMap(({ SilentTargets = [], LostTargets = [] }) => [...SilentTargets, ...LostTargets])
     .filter((target) => rangeContains(layout.range, target) && !rangeContains(layout.subnet, target));
   const dead = new Set(known.map(gatewayOf));
   const suspects = silent.map((address) => {
@@ -23,6 +23,9 @@ export function findDeadTargets(layout: Layout, known: readonly string[]): Promi
   });
   return findDeadAddresses(suspects, PROBE_TIMEOUT_MS);
 }
+
+export const hasLostTargets = ({ groups }: Layout): boolean =>
+  [...groups.values()].some((entries) => entries.some(({ LostTargets }) => LostTargets));
 
 /** The address of the target's node in its own subnet. */
 function gatewayOf(target: string): string {

@@ -6,7 +6,7 @@ import { errorMessage, type Logger } from "@steppe/shared";
 import { type GroupEntry, rangeContains } from "@steppe/structs";
 
 import { type Chains, hasJumps, type OwnedTables, syncChains, updateChains } from "../network/owned-chains.js";
-import { findDeadTargets } from "./dead-targets.js";
+import { findDeadTargets, hasLostTargets } from "./dead-targets.js";
 import { DeviceGroups } from "./device-groups.js";
 import { type FailClosed, hasFirewallRules } from "./fail-closed.js";
 import {
@@ -115,7 +115,8 @@ export class LinuxSetup implements NetworkSetup {
   async apply(wanted: WantedSetup): Promise<void> {
     const { layout } = wanted;
     const members = wanted.members.filter(({ address }) => rangeContains(layout.subnet, address));
-    const targets = targetsOf(wanted);
+    const probed = hasLostTargets(layout) ? await findDeadTargets(layout, this.#deadTargets) : undefined;
+    const targets = targetsOf(wanted, probed);
     const [names, before] = [nameChains(targets), this.#written];
     this.#written = undefined;
     // Most changes concern only the targets of a group, and must not cost work for every node of the cluster.
@@ -127,8 +128,8 @@ export class LinuxSetup implements NetworkSetup {
     const applyAll = (): Promise<boolean> => this.#applyAll({ ...wanted, members }, names);
     const hasNewRules = isOnlyTargets ? await this.#applyNames(before.names, names) : await applyAll();
     if (this.#digests) await this.#groups.sync(this.#digests);
-    // The probes come after the names, which must not wait for them.
-    const deadTargets = await findDeadTargets(layout, this.#deadTargets);
+    // The probes come after the names, unless those depend on them.
+    const deadTargets = probed ?? (await findDeadTargets(layout, this.#deadTargets));
     if (!isDeepStrictEqual(deadTargets, this.#deadTargets)) {
       this.#deadTargets = deadTargets;
       await applyAll();
@@ -261,15 +262,22 @@ async function isTrackingStrict(): Promise<boolean> {
   return (await readFile("/proc/sys/net/netfilter/nf_conntrack_tcp_loose", "utf8").catch(() => "")).trim() === "0";
 }
 
-/** The servers hear of a new instance only after it has started. Until then it can call its own name on its node. */
-export function targetsOf({ layout, connected }: WantedSetup): Map<string, readonly string[]> {
+/**
+ * The servers hear of a new instance only after it has started. Until then it can call its own name on its node.
+ * `dead` is from `findDeadTargets`. Without it, all lost targets count as dead.
+ */
+export function targetsOf(
+  { layout, connected }: WantedSetup,
+  dead?: readonly string[],
+): Map<string, readonly string[]> {
   const localTargets = ({ Namespace, JobID, TaskGroup }: GroupEntry): string[] =>
     connected
       .filter(({ namespace, jobId, group }) => namespace === Namespace && jobId === JobID && group === TaskGroup)
       .map(({ address }) => address);
   const targets = new Map<string, readonly string[]>();
   for (const entry of [...layout.groups.values()].flat()) {
-    const reported = entry.Targets.filter((address) => rangeContains(layout.range, address));
+    const living = entry.LostTargets?.filter((address) => dead && !dead.includes(address)) ?? [];
+    const reported = (living.length > 0 ? living : entry.Targets).filter((one) => rangeContains(layout.range, one));
     const all = reported.length > 0 ? reported : localTargets(entry);
     if (all.length > 0) targets.set(entry.Assigned, all);
   }

@@ -24,6 +24,8 @@ import {
   terminalStatus,
 } from "@steppe/structs";
 
+import { isLastResort } from "../services/lost-copies.js";
+
 /** Every node has a firewall rule for each target, and gets the whole list when one changes. */
 const TARGETS_MAX = 256;
 
@@ -72,6 +74,7 @@ export function groupEntries(view: ReadView, Namespace: string, JobID: string): 
     JobIndex,
     Aliases: aliases.get(TaskGroup) ?? [],
     ...allTargetsOf(view, byGroup.get(TaskGroup) ?? []),
+    ...lostTargetsOf(view, byGroup.get(TaskGroup) ?? []),
     Assigned: "",
   }));
 }
@@ -88,6 +91,12 @@ function allTargetsOf(view: ReadView, allocs: readonly Allocation[]): Pick<Group
     .filter((address) => isAddress(address) && !Targets.includes(address));
   if (Targets.length === 0 || silent.length === 0) return { Targets };
   return { Targets, SilentTargets: silent.sort().slice(0, TARGETS_MAX) };
+}
+
+function lostTargetsOf(view: ReadView, allocs: readonly Allocation[]): Pick<GroupEntry, "LostTargets"> {
+  const lost = allocs.filter((alloc) => isLastResort(view, alloc) && isAddress(addressOf(alloc)));
+  if (lost.length === 0 || allocs.some((alloc) => isKnownToServe(view, alloc, Infinity))) return {};
+  return { LostTargets: lost.map(addressOf).sort().slice(0, TARGETS_MAX) };
 }
 
 /**

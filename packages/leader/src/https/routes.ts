@@ -3,14 +3,19 @@ import { isKnownToServe } from "@steppe/scheduler";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
+  findGroup,
+  httpsServicesOf,
   INGRESS_JOB,
   type Job,
   routesOf,
+  type Service,
   type ServiceRegistration,
+  singlePorts,
   splitRoute,
   terminalStatus,
 } from "@steppe/structs";
 
+import { isLastResort } from "../services/lost-copies.js";
 import { servingInstances } from "../services/serving-instances.js";
 
 /** The routes that jobs name, each with its namespace. */
@@ -30,6 +35,35 @@ export function instancesOf(view: ReadView, route: string, namespace: string): S
     .byIndex("serviceRegistrations", "byDomain", splitRoute(route).domain)
     .filter(({ Namespace, HTTPS }) => Namespace === namespace && HTTPS?.includes(route));
   return servingInstances(view, rows);
+}
+
+export type RouteInstance = Pick<ServiceRegistration, "NodeID" | "Address" | "Port">;
+
+/** The instances for a route that has none. Their registrations have ended with their node. */
+export function lostInstancesOf(view: ReadView, route: string, namespace: string): RouteInstance[] {
+  return view
+    .byIndex("jobs", "byDomain", splitRoute(route).domain)
+    .filter(({ Namespace }) => Namespace === namespace)
+    .flatMap(({ ID }) => view.byIndex("allocations", "byJob", jobKey(namespace, ID)))
+    .filter((alloc) => isLastResort(view, alloc))
+    .flatMap((alloc) => {
+      const group = findGroup(alloc.Job, alloc.TaskGroup);
+      const services = group ? httpsServicesOf(group).filter(({ HTTPS }) => HTTPS?.includes(route)) : [];
+      return services.flatMap((service) => instanceOf(alloc, service) ?? []);
+    });
+}
+
+/** Undefined if only the node knew the address, as that of a task's own network, or one from a variable. */
+function instanceOf(alloc: Allocation, { Address: given, AddressMode, PortLabel }: Service): RouteInstance | undefined {
+  const { NodeID, NetworkStatus } = alloc;
+  const port = singlePorts(alloc).find(({ Label }) => Label === PortLabel);
+  if (given) return undefined;
+  if (AddressMode === "alloc" && NetworkStatus?.Address) {
+    const Port = port ? Math.max(port.To ?? 0, 0) || port.Value : Number(PortLabel);
+    return Port > 0 ? { NodeID, Address: NetworkStatus.Address, Port } : undefined;
+  }
+  const isOfHost = ["", "auto", "host"].includes(AddressMode);
+  return isOfHost && port?.HostIP ? { NodeID, Address: port.HostIP, Port: port.Value } : undefined;
 }
 
 export const proxiesOf = (view: ReadView): Allocation[] =>

@@ -78,6 +78,8 @@ export interface GroupEntry extends Assignee {
   readonly Targets: readonly string[];
   /** The addresses of allocations on nodes that are silent or down, if others get their connections. */
   readonly SilentTargets?: readonly string[];
+  /** The addresses of lost allocations, if none serves. Those whose machine responds replace `Targets`. */
+  readonly LostTargets?: readonly string[];
 }
 
 /** One fact of the cluster network. The leader derives them from nodes, namespaces, jobs and allocations. */

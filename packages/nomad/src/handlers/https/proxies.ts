@@ -1,6 +1,6 @@
 // What the node agents read for the proxies of the ingress.
 import { httpsSecretOf, ingressKeysOf } from "@steppe/access";
-import { instancesOf, namedRoutes, usableCertificate } from "@steppe/leader";
+import { instancesOf, lostInstancesOf, namedRoutes, type RouteInstance, usableCertificate } from "@steppe/leader";
 import type { ParsedRequest } from "@steppe/pipeline";
 import { groupBy } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
@@ -14,7 +14,6 @@ import {
   JobType,
   type Node,
   reachesInstance,
-  type ServiceRegistration,
   splitRoute,
   terminalStatus,
 } from "@steppe/structs";
@@ -27,7 +26,9 @@ interface Route {
   readonly domain: string;
   readonly path: string;
   readonly namespace: string;
-  readonly instances: readonly ServiceRegistration[];
+  readonly instances: readonly RouteInstance[];
+  /** The instances are those of a node that is down, for want of any other. */
+  readonly areLost: boolean;
 }
 
 /** For each server, because all nodes ask for the routes at once. */
@@ -43,9 +44,10 @@ export const proxyHandlers = {
     let latest = latestRoutes.get(state);
     if (latest?.index !== index) latestRoutes.set(state, (latest = { routes: routesOf(view), index }));
     const silent = registered.filter(({ NodeID }) => isUnresponsiveNode(view.get("nodes", NodeID) ?? node));
+    const lost = latest.routes.flatMap(({ instances, areLost }) => (areLost ? instances : []));
     const data: IngressRoutes = {
       Routes: routesFor(node, latest.routes),
-      Silent: reachedFrom(node, silent),
+      Silent: reachedFrom(node, [...silent, ...lost]),
       IsDrained: isDrained(view, node),
       Proxy: view.get("ingress", INGRESS_KEY)?.Proxy ?? { TrustedProxies: null, AccessLog: false },
     };
@@ -78,11 +80,12 @@ function requireProxy(view: ReadView, request: ParsedRequest<"id">): Node {
 }
 
 const routesOf = (view: ReadView): Route[] =>
-  [...namedRoutes(view)].map(([route, namespace]) => ({
-    ...splitRoute(route),
-    namespace,
-    instances: instancesOf(view, route, namespace),
-  }));
+  [...namedRoutes(view)].map(([route, namespace]) => {
+    const serving = instancesOf(view, route, namespace);
+    const areLost = serving.length === 0;
+    const instances = areLost ? lostInstancesOf(view, route, namespace) : serving;
+    return { ...splitRoute(route), namespace, instances, areLost };
+  });
 
 function routesFor(node: Node, routes: readonly Route[]): IngressRoutes["Routes"] {
   return [...groupBy(routes, ({ domain }) => domain)].map(([Domain, ofDomain]) => {
@@ -100,7 +103,7 @@ function routesFor(node: Node, routes: readonly Route[]): IngressRoutes["Routes"
 }
 
 /** An address that is local to another node would lead this node's proxy to whatever has that address here. */
-const reachedFrom = (node: Node, rows: readonly ServiceRegistration[]): IngressInstance[] =>
+const reachedFrom = (node: Node, rows: readonly RouteInstance[]): IngressInstance[] =>
   rows.filter((row) => reachesInstance(node, row)).map(({ Address, Port }) => ({ Address, Port }));
 
 /** A node that is only ineligible stays in the load balancer. So does one that has got services since its drain. */
