@@ -150,7 +150,11 @@ const isAboutJob = (change: Change): change is Extract<Change, { table: (typeof 
 function examine(view: ReadView, job: Job, health: JobHealth, nowMs: number): Verdict {
   if (job.Meta?.[ATTACHED_META] !== undefined) return undefined;
   const absent = absentRunOf(view, job);
-  if (absent) return { ...jobFinding(job, { Summary: absent.Summary }, absent.Detail), Command: absent.Command };
+  if (absent) {
+    const found = jobFinding(job, { Summary: absent.Summary }, absent.Detail);
+    // With an ID of its own, a failure that follows gets an alert too.
+    return { ...found, ID: `${found.ID}/absent-run`, Command: absent.Command };
+  }
   if (!needsEvaluation(job)) return examineParent(view, job, health, nowMs);
   const database = databaseFinding(view, job);
   const revert = revertFinding(view, job, nowMs);

@@ -92,6 +92,7 @@ describe.each([
     const first = await loseAgent(job);
     expect(problems()).toMatchObject([
       {
+        ID: expect.stringMatching(/\/absent-run$/),
         Summary: expect.stringMatching(/may still run on .* no other run starts/),
         Detail: expect.stringMatching(/purge/),
       },
