@@ -54,7 +54,10 @@ unlessMissing(missingForDockerMachine).describe("a migration that ends and is pr
 
   test("counts as complete while Docker remembers its exit code", async () => {
     await finishWithoutAgent("first");
+    const prunedMs = Date.now();
     await startAgent();
+    const [{ TaskStates }] = JSON.parse((await machine.steppe("operator api /v1/job/shop-migrate/allocations")).output);
+    expect(Date.parse(TaskStates.migrate.FinishedAt)).toBeLessThanOrEqual(prunedMs);
     expect(await run("first").outcome).toMatchObject({ code: 0, output: expect.stringContaining("and has run") });
     expect(runsOf("first")).toBe(1);
   });
