@@ -1,6 +1,6 @@
 import { expect, test } from "@jest/globals";
 
-import { restartStage, RUN_LIMIT_DESCRIPTION, runOutcome } from "../src/index.js";
+import { failureReason, restartStage, RUN_LIMIT_DESCRIPTION, runOutcome } from "../src/index.js";
 
 const JOB = { Type: "batch", TaskGroups: [{ Count: 1 }, { Count: 1 }] };
 const work = (Name: string, fields = {}) => ({ Name, DesiredStatus: "run", ClientStatus: "complete", ...fields });
@@ -41,4 +41,13 @@ test.each([
   ["done", { StartedAt: "2" }],
 ])("on a node that ignores `Rolling`, a restart is %s with %j", (stage, task) => {
   expect(restartStage(copy({}), copy(task))).toBe(stage);
+});
+
+test("work that was preempted and not replaced has failed for that reason, whatever its exit code", () => {
+  const TaskStates = {
+    t: { State: "dead", Events: [{ Type: "Killing" }, { Type: "Terminated" }, { Type: "Killed" }] },
+  };
+  const preempted = work("upload", { DesiredStatus: "evict", NodeName: "m1", TaskStates });
+  expect(runOutcome(JOB, [work("dump"), preempted]).status).toBe("failed");
+  expect(failureReason(preempted)).toBe("it was preempted on m1");
 });

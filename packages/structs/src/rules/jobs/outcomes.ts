@@ -6,6 +6,7 @@ import type { Job } from "../../objects/jobs/job.js";
 import type { TaskGroup } from "../../objects/jobs/task-group.js";
 import {
   AllocClientStatus,
+  AllocDesiredStatus,
   clientTerminal,
   hasDoneItsWork,
   isStopping,
@@ -59,6 +60,7 @@ export const isServing = (alloc: AllocationFacts): boolean =>
 export function failureReason(alloc: AllocationFacts): string {
   if (alloc.ClientStatus === AllocClientStatus.lost) return `node ${alloc.NodeName} was lost`;
   if (alloc.ClientDescription === RUN_LIMIT_DESCRIPTION) return "it exceeded max_run_duration";
+  if (alloc.DesiredStatus === AllocDesiredStatus.evict) return `it was preempted on ${alloc.NodeName}`;
   if (alloc.ClientStatus === AllocClientStatus.complete)
     return `it was stopped on ${alloc.NodeName} before it had finished`;
   const states = Object.entries(alloc.TaskStates ?? {}).filter(([, state]) => Boolean(state));
@@ -119,6 +121,7 @@ export const stopReason = (missing: number): string =>
 const hasFailed = (alloc: AllocationFacts): boolean =>
   alloc.ClientStatus !== AllocClientStatus.complete ||
   !serverTerminal(alloc) ||
+  alloc.DesiredStatus === AllocDesiredStatus.evict ||
   alloc.ClientDescription === RUN_LIMIT_DESCRIPTION ||
   wasInterrupted(alloc);
 
