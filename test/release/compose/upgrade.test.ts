@@ -66,6 +66,10 @@ unlessMissing(missingForDockerMachine ?? withoutReleased).describe("a Compose pr
     });
     expect(containers()).toEqual(before);
     expect(migrations()).toBe("1\n");
+    expect(await machine.steppe("job plan compose.yaml", { RELEASE: "1" })).toMatchObject({
+      code: 0,
+      output: expect.not.stringContaining("create"),
+    });
   });
 
   test("returns to its containers after a failed release", async () => {

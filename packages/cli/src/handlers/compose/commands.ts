@@ -46,7 +46,12 @@ export async function runJob(invocation: Invocation, selection?: Selection): Pro
 /** The job as the last of `steps` registers it. A batch job that none registers stays as it is. */
 function finalVersion(each: ProjectJob, steps: readonly Step[], observer: Observer): ProjectJob["job"] {
   const registered = steps.flatMap((step) => (step.kind === "register" && step.job.ID === each.job.ID ? step.job : []));
-  return registered.at(-1) ?? { ...each.job, Meta: observer.currentVersion(each.job.ID)?.Meta ?? each.job.Meta };
+  const [last, current] = [registered.at(-1), observer.currentVersion(each.job.ID)];
+  if (last || current?.Type !== "batch") return last ?? { ...each.job, Meta: current?.Meta ?? each.job.Meta };
+  // A migration does not run again for its `disconnect` block, which differs between releases of Steppe.
+  const Disconnect = current.TaskGroups[0]?.Disconnect;
+  const TaskGroups = each.job.TaskGroups?.map((group) => (group.Disconnect ? { ...group, Disconnect } : group));
+  return { ...each.job, TaskGroups, Meta: current.Meta ?? each.job.Meta };
 }
 
 /** Prints one JSON document for each job, and says what they still lack in the cluster. */
