@@ -98,7 +98,7 @@ function endIfUnknown(situation: Situation, { service, job: wanted }: OneShot, l
   if (events.every(({ Type }) => Type !== UNKNOWN_OUTCOME_EVENT)) return undefined;
   const advice =
     `Check what it has done. To repeat it, run ${situation.command("stop -purge", wanted.ID)}, and then the same ` +
-    "command. A changed service runs too";
+    "command. A changed service runs too, and `steppe compose up --no-deps SERVICE` releases another one without it";
   return situation.end(1, `The outcome of ${service} is unknown, because it ended while no agent ran. ${advice}`);
 }
 
