@@ -8,8 +8,16 @@ import { isSameGroup, namesOf } from "./groups.js";
 import type { ObservedJob } from "./model.js";
 import { isAcceptance, isScaling } from "./releases.js";
 
+type History = Pick<ObservedJob, "versions" | "deployments">;
+
+/** Whether the current version is of a kind that can end in part. A new count has no command that accepts it. */
+export function canEndInPart(main: History): boolean {
+  const [current, before] = main.versions;
+  return followsPartialRelease(main) || (current !== undefined && isScaling(current, before));
+}
+
 /** Whether the current version accepts a release that is healthy in part, or only changes counts after one. */
-export function followsPartialRelease(main: Pick<ObservedJob, "versions" | "deployments">): boolean {
+function followsPartialRelease(main: History): boolean {
   const [current, before] = main.versions;
   if (!current || !before || current.ComposeRelease) return false;
   return isAcceptance(current, before) || (isScaling(current, before) && hasEndedInPart(deploymentOf(main, before)));
@@ -19,11 +27,15 @@ export function followsPartialRelease(main: Pick<ObservedJob, "versions" | "depl
 export function mayEndInPart(main: ObservedJob): boolean {
   const [current] = main.versions;
   const deployment = current && deploymentOf(main, current);
-  if (!current || deployment?.Status !== "running" || !followsPartialRelease(main)) return false;
+  if (!current || deployment?.Status !== "running" || !canEndInPart(main)) return false;
+  if (!followsPartialRelease(main) && !current.TaskGroups.some(({ Name }) => isAway(main, Name))) return false;
   // Only a deployment promotes canaries, and replaces the copies that an earlier release has left.
   if (Object.values(deployment.TaskGroups).some((group) => group.DesiredCanaries > 0 && !group.Promoted)) return false;
   return !current.TaskGroups.some((group) => hasOutdatedCopy(main, group));
 }
+
+const isAway = (main: ObservedJob, group: string): boolean =>
+  copiesOf(main, group).some(({ ClientStatus }) => ClientStatus === "unknown");
 
 /** A copy on a node that is down can be older than all kept versions. */
 const hasOutdatedCopy = (main: ObservedJob, group: TaskGroup): boolean =>
@@ -45,6 +57,8 @@ export function groupsLeftOut(main: ObservedJob): string[] {
 function isExcused(main: ObservedJob, before: Job, group: TaskGroup): boolean {
   const { Name } = group;
   if (!isSameGroup(group, findGroup(before, Name))) return false;
+  // A service that fails after another one has got more copies may do so because of them.
+  if (!followsPartialRelease(main)) return isAway(main, Name);
   const wasDown = !before.ComposeRelease || before.ComposeRelease.DownBefore?.includes(Name) === true;
   return lacksCopies(main, Name) || (wasDown && !hasPassed(main, before, Name));
 }

@@ -10,7 +10,7 @@ import { provenGroups, revertOf } from "./revert.js";
 import { isRevertedFor, judgeVersion } from "./rollout.js";
 import { Watch } from "./watch.js";
 
-export { followsPartialRelease, groupsLeftOut } from "./partial-end.js";
+export { canEndInPart, groupsLeftOut } from "./partial-end.js";
 export { unreleasedSchedules } from "./releases.js";
 export type { ObservedJob };
 export type WatchMemory = Pick<Memory, "watchedMs" | "own">;

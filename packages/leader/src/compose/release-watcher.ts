@@ -1,4 +1,4 @@
-import { followsPartialRelease, groupsLeftOut, reasonToFail, type WatchMemory } from "@steppe/compose/servers";
+import { canEndInPart, groupsLeftOut, reasonToFail, type WatchMemory } from "@steppe/compose/servers";
 import { timestampNs } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
 import { type Deployment, DeploymentStatus, DeploymentStatusDescription, PROJECT_META } from "@steppe/structs";
@@ -52,14 +52,11 @@ export class ReleaseWatcher implements Reconciler {
     this.#memories.delete(id);
     const deployment = state.get("deployments", id);
     if (deployment?.Status !== DeploymentStatus.running) return;
-    const partial = composeReleaseOf(state, deployment, followsPartialRelease);
-    if (partial) {
-      run.enqueue(id, POLL_MS);
-      return await this.#endWithout(deployment, groupsLeftOut(partial));
-    }
-    const release = composeReleaseOf(state, deployment);
+    const [partial, release] = [composeReleaseOf(state, deployment, canEndInPart), composeReleaseOf(state, deployment)];
+    if (partial ?? release) run.enqueue(id, POLL_MS);
+    const leftOut = partial ? groupsLeftOut(partial) : [];
+    if (leftOut.length > 0) return await this.#endWithout(deployment, leftOut);
     if (!release) return;
-    run.enqueue(id, POLL_MS);
     // Nodes that cannot reach the servers cannot report their progress.
     if (this.heartbeats.suspectsPartition()) return;
     this.#memories.set(id, own);
@@ -68,7 +65,6 @@ export class ReleaseWatcher implements Reconciler {
   }
 
   async #endWithout(deployment: Deployment, groups: readonly string[]): Promise<void> {
-    if (groups.length === 0) return;
     const StatusDescription = `${DeploymentStatusDescription.endedInPart} ${groups.join(", ")}`;
     await this.context.propose("deploymentStatusUpdate", {
       update: { DeploymentID: deployment.ID, Status: DeploymentStatus.cancelled, StatusDescription },

@@ -66,6 +66,19 @@ test("so does that of a new count after it, once the new copies are healthy", as
   expect(latest()).toMatchObject({ JobVersion: 3, ...ENDED });
 });
 
+test.each([
+  ["ends without a service whose node has just failed", "unknown", ENDED],
+  ["waits for a service that has crashed since", "pending", { Status: "running" }],
+])("a new count after a healthy release %s", async (_name, status, outcome) => {
+  const release = { Released: ["api", "web"] };
+  await run(project({}, release), "api", "web");
+  await run(project({ apiCount: 2 }, release), "api");
+  expect(latest()).toMatchObject({ JobVersion: 1, Status: "running" });
+  leader.report(copiesOf("web"), status);
+  await clock.pass(3000);
+  expect(latest()).toMatchObject({ JobVersion: 1, ...outcome });
+});
+
 test("a new count of the service that is down has to become healthy", async () => {
   await releaseInPart();
   await run(project({ api: 2, webCount: 2 }), "api");
