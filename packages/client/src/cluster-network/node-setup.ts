@@ -2,7 +2,7 @@ import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 
 import { editClusterNames } from "@steppe/drivers";
-import { errorMessage, type Logger } from "@steppe/shared";
+import { errorMessage, type Logger, systemClock } from "@steppe/shared";
 import { type GroupEntry, rangeContains } from "@steppe/structs";
 
 import { type Chains, hasJumps, type OwnedTables, syncChains, updateChains } from "../network/owned-chains.js";
@@ -27,6 +27,9 @@ import { namesFor, namesVersion } from "./names.js";
 import { peersOf } from "./peers.js";
 import { deleteStaleFlows } from "./udp-flows.js";
 import type { Underlay } from "./underlay.js";
+
+/** Shorter than the interval of repairs, so that each of them probes. */
+const REPROBE_MS = 8000;
 
 export interface WantedSetup {
   readonly layout: Layout;
@@ -77,6 +80,7 @@ export class LinuxSetup implements NetworkSetup {
   /** What each member's hosts files were last written for. */
   #named = new WeakMap<Member, string>();
   #deadTargets: readonly string[] = [];
+  #probedAllMs = -Infinity;
   #hasWarnedOfFlows = false;
   /** Why the rules were last written without device groups, if they were. */
   #groupFailure: string | undefined;
@@ -115,7 +119,7 @@ export class LinuxSetup implements NetworkSetup {
   async apply(wanted: WantedSetup): Promise<void> {
     const { layout } = wanted;
     const members = wanted.members.filter(({ address }) => rangeContains(layout.subnet, address));
-    const probed = hasLostTargets(layout) ? await findDeadTargets(layout, this.#deadTargets) : undefined;
+    const probed = hasLostTargets(layout) ? await this.#probeLostTargets(layout) : undefined;
     const targets = targetsOf(wanted, probed);
     const [names, before] = [nameChains(targets), this.#written];
     this.#written = undefined;
@@ -138,6 +142,14 @@ export class LinuxSetup implements NetworkSetup {
     if (hasNewRules && members.length > 0) await this.#moveFlows(layout, targets);
     await this.#writeNames(layout, members);
     if (this.overlap === undefined || members.length > 0) await this.#failClosed.sync(wanted, applyAll);
+  }
+
+  /** A machine that was only cut off for a while can serve again. Probing it for each change would delay them all. */
+  async #probeLostTargets(layout: Layout): Promise<string[]> {
+    const nowMs = systemClock.monotonicMs();
+    const isDue = nowMs - this.#probedAllMs >= REPROBE_MS;
+    if (isDue) this.#probedAllMs = nowMs;
+    return await findDeadTargets(layout, isDue ? [] : this.#deadTargets);
   }
 
   #probeFor(names: Chains): string {

@@ -62,5 +62,13 @@ function accessOf(agent: Agent): Access {
     port: http.port,
   };
   const { nodeId, secretId } = identity;
-  return { nodeId, secretId, headers: pool.agentHeaders, servers, tls: portableTls?.(), lockFile, listener };
+  return {
+    nodeId,
+    secretId,
+    headers: pool.agentHeaders,
+    servers,
+    tls: portableTls?.(),
+    lockFile: path.resolve(lockFile),
+    listener,
+  };
 }

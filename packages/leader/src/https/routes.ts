@@ -44,10 +44,10 @@ export function lostInstancesOf(view: ReadView, route: string, namespace: string
   return view
     .byIndex("jobs", "byDomain", splitRoute(route).domain)
     .filter(({ Namespace }) => Namespace === namespace)
-    .flatMap(({ ID }) => view.byIndex("allocations", "byJob", jobKey(namespace, ID)))
-    .filter((alloc) => isLastResort(view, alloc))
-    .flatMap((alloc) => {
-      const group = findGroup(alloc.Job, alloc.TaskGroup);
+    .flatMap((job) => view.byIndex("allocations", "byJob", jobKey(namespace, job.ID)).map((alloc) => ({ job, alloc })))
+    .filter(({ alloc }) => isLastResort(view, alloc))
+    .flatMap(({ job, alloc }) => {
+      const group = findGroup(job, alloc.TaskGroup);
       const services = group ? httpsServicesOf(group).filter(({ HTTPS }) => HTTPS?.includes(route)) : [];
       return services.flatMap((service) => instanceOf(alloc, service) ?? []);
     });

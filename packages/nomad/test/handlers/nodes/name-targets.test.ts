@@ -51,6 +51,12 @@ describe("a lost copy whose machine may still run", () => {
     expect(inUse()[0]).toEqual([]);
   });
 
+  test("still gets them after a higher count", async () => {
+    await lose();
+    await cluster.register(webJob({ Count: 2 }));
+    expect(inUse()).toEqual(USED);
+  });
+
   test.each([
     ["a stop", () => cluster.server.ask("DELETE", "/v1/job/web")],
     ["a count of 0", () => cluster.register(webJob({ Count: 0 }))],
