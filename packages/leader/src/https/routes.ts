@@ -37,7 +37,7 @@ export function instancesOf(view: ReadView, route: string, namespace: string): S
   return servingInstances(view, rows);
 }
 
-export type RouteInstance = Pick<ServiceRegistration, "NodeID" | "Address" | "Port">;
+export type RouteInstance = Pick<ServiceRegistration, "NodeID" | "AllocID" | "Address" | "Port">;
 
 /** The instances for a route that has none. Their registrations have ended with their node. */
 export function lostInstancesOf(view: ReadView, route: string, namespace: string): RouteInstance[] {
@@ -53,17 +53,20 @@ export function lostInstancesOf(view: ReadView, route: string, namespace: string
     });
 }
 
-/** Undefined if only the node knew the address, as that of a task's own network, or one from a variable. */
+/**
+ * Undefined if only the node knew the address, as one from a variable. So it is for a port in the node's own network,
+ * which another program can take once the task has exited.
+ */
 function instanceOf(alloc: Allocation, { Address: given, AddressMode, PortLabel }: Service): RouteInstance | undefined {
-  const { NodeID, NetworkStatus } = alloc;
+  const [own, ids] = [alloc.NetworkStatus?.Address, { NodeID: alloc.NodeID, AllocID: alloc.ID }];
   const port = singlePorts(alloc).find(({ Label }) => Label === PortLabel);
-  if (given) return undefined;
-  if (AddressMode === "alloc" && NetworkStatus?.Address) {
+  if (given || !own) return undefined;
+  if (AddressMode === "alloc") {
     const Port = port ? Math.max(port.To ?? 0, 0) || port.Value : Number(PortLabel);
-    return Port > 0 ? { NodeID, Address: NetworkStatus.Address, Port } : undefined;
+    return Port > 0 ? { ...ids, Address: own, Port } : undefined;
   }
-  const isOfHost = ["", "auto", "host"].includes(AddressMode);
-  return isOfHost && port?.HostIP ? { NodeID, Address: port.HostIP, Port: port.Value } : undefined;
+  const isPublished = ["", "auto", "host"].includes(AddressMode);
+  return isPublished && port?.HostIP ? { ...ids, Address: port.HostIP, Port: port.Value } : undefined;
 }
 
 export const proxiesOf = (view: ReadView): Allocation[] =>

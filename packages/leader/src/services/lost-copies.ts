@@ -29,7 +29,7 @@ export function isLastResort(view: ReadView, alloc: Allocation): boolean {
   const job = view.get("jobs", jobKey(alloc.Namespace, alloc.JobID));
   const group = findGroup(job, alloc.TaskGroup);
   if (!job || !group || job.Stop || group.Count === 0 || job.CreateIndex !== alloc.Job.CreateIndex) return false;
-  if (needsReplacement(alloc.Job, job, group.Name)) return false;
+  if (alloc.DesiredTransition?.Migrate || needsReplacement(alloc.Job, job, group.Name)) return false;
   if (!areInterchangeable(job, group) || Object.keys(group.Volumes ?? {}).length > 0) return false;
   if (!hasStarted(alloc) || disconnectPolicy(alloc).stopAfterMs !== undefined) return false;
   const lastReport = { ...alloc, ClientStatus: AllocClientStatus.running, DesiredStatus: AllocDesiredStatus.run };

@@ -98,6 +98,8 @@ export const allocationHandlers = {
         [id]: {
           // An allocation that is already stopped has its replacement, so only the other flags still apply.
           ...(serverTerminal(alloc) ? {} : { Migrate: true, ...withoutDelay(alloc) }),
+          // A returning node would keep a lost one.
+          ...(alloc.ClientStatus === AllocClientStatus.lost ? { Migrate: true } : {}),
           ...(noDelay ? { NoShutdownDelay: true } : {}),
           ...(reschedule ? { Reschedule: true } : {}),
         },

@@ -40,14 +40,14 @@ export const proxyHandlers = {
     // Not the index of all allocations, which changes more often than these.
     let index = view.tableIndex("jobs", "serviceRegistrations", "nodes", "ingress");
     const registered = [...new Set(view.scanIndex("serviceRegistrations", "byDomain"))];
-    for (const { AllocID } of registered) index = Math.max(index, view.get("allocations", AllocID)?.ModifyIndex ?? 0);
     let latest = latestRoutes.get(state);
+    for (const { AllocID } of [...registered, ...lostOf(latest?.routes ?? [])])
+      index = Math.max(index, view.get("allocations", AllocID)?.ModifyIndex ?? 0);
     if (latest?.index !== index) latestRoutes.set(state, (latest = { routes: routesOf(view), index }));
     const silent = registered.filter(({ NodeID }) => isUnresponsiveNode(view.get("nodes", NodeID) ?? node));
-    const lost = latest.routes.flatMap(({ instances, areLost }) => (areLost ? instances : []));
     const data: IngressRoutes = {
       Routes: routesFor(node, latest.routes),
-      Silent: reachedFrom(node, [...silent, ...lost]),
+      Silent: reachedFrom(node, [...silent, ...lostOf(latest.routes)]),
       IsDrained: isDrained(view, node),
       Proxy: view.get("ingress", INGRESS_KEY)?.Proxy ?? { TrustedProxies: null, AccessLog: false },
     };
@@ -78,6 +78,9 @@ function requireProxy(view: ReadView, request: ParsedRequest<"id">): Node {
   if (!proxies.some((alloc) => alloc.NodeID === node.ID && !clientTerminal(alloc))) throw errors.permissionDenied();
   return node;
 }
+
+const lostOf = (routes: readonly Route[]): RouteInstance[] =>
+  routes.flatMap(({ instances, areLost }) => (areLost ? instances : []));
 
 const routesOf = (view: ReadView): Route[] =>
   [...namedRoutes(view)].map(([route, namespace]) => {

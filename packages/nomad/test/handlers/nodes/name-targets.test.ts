@@ -51,6 +51,14 @@ describe("a lost copy whose machine may still run", () => {
     expect(inUse()[0]).toEqual([]);
   });
 
+  test("is not kept by its returning node after its own stop", async () => {
+    const { ID, NodeID } = await lose();
+    await cluster.server.ask("PUT", `/v1/allocation/${ID}/stop`);
+    cluster.reconnect(NodeID);
+    await cluster.pass(2);
+    expect(cluster.live("web").map((copy) => copy.ID === ID)).toEqual([false]);
+  });
+
   test("still gets them after a higher count", async () => {
     await lose();
     await cluster.register(webJob({ Count: 2 }));
@@ -59,6 +67,7 @@ describe("a lost copy whose machine may still run", () => {
 
   test.each([
     ["a stop", () => cluster.server.ask("DELETE", "/v1/job/web")],
+    ["its own stop", ({ ID }) => cluster.server.ask("PUT", `/v1/allocation/${ID}/stop`)],
     ["a count of 0", () => cluster.register(webJob({ Count: 0 }))],
     ["a release", () => cluster.register(webJob({ Meta: { tag: "2" } }))],
     ["the removal of its node", ({ NodeID }) => cluster.server.ask("PUT", `/v1/node/${NodeID}/purge`)],
