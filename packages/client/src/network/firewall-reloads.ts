@@ -1,3 +1,4 @@
+import { closeDescriptors } from "@steppe/drivers";
 import { runChild } from "@steppe/linux";
 import { BACKGROUND, type Clock, type Timer } from "@steppe/shared";
 
@@ -104,9 +105,12 @@ export class FirewallReloads {
       [isReload, operatorChange] = [false, undefined];
     };
     const onErrorLine = (line: string): void => void (hasEvents ||= line.includes("No buffer space"));
-    await runChild(MONITOR, { signal, onLine, onErrorLine, environment: { PATH: PROGRAM_PATH } }).catch(
-      () => undefined,
-    );
+    await runChild([...(await closeDescriptors(3)), ...MONITOR], {
+      signal,
+      onLine,
+      onErrorLine,
+      environment: { PATH: PROGRAM_PATH },
+    }).catch(() => undefined);
     return hasEvents;
   }
 
