@@ -97,6 +97,31 @@ unlessMissing(missing ?? missingPrograms("tc", "iptables", "dpkg")).describe("a 
       "veth1 true\nveth2 true\n0.3.1 true\n0.2.0 false\nrules true\nmangle false true\nfilter false true\nnat false true\nsaved false true\n",
     );
   });
+
+  test("uses a lost target again at the next repair after its machine has begun to respond", () => {
+    const program = `import { execSync } from "node:child_process";
+      import { systemClock } from "@steppe/shared";
+      import { FailClosed } from "./packages/client/dist/cluster-network/fail-closed.js";
+      import { LinuxSetup } from "./packages/client/dist/cluster-network/node-setup.js";
+      const entry = { Assigned: "10.64.15.1", Targets: ["10.64.3.2"], LostTargets: ["10.64.2.2"] };
+      const layout = { range: "10.64.0.0/16", subnet: "10.64.1.0/24", gateway: "10.64.1.1", groups: new Map([["", [entry]]]) };
+      Object.assign(layout, { common: {}, own: { Assigned: "10.64.1.0" }, peers: [], namespaces: new Map() });
+      const [setup, underlay] = [new LinuxSetup(console, new FailClosed("/dev/null/unwritable")), { device: "lo", address: "127.0.0.1" }];
+      async function printTarget(atMs) {
+        systemClock.monotonicMs = () => atMs;
+        await setup.apply({ layout, underlay, members: [], connected: [] });
+        console.log(/NAMES .*--to-destination (.*)/.exec(execSync("iptables-save"))[1]);
+      }
+      execSync("ip link set lo up");
+      await printTarget(0);
+      execSync("ip address add 10.64.2.1/32 dev lo");
+      await printTarget(1000);
+      await printTarget(10_000);
+      await setup.remove();`;
+    const args = ["--net", process.execPath, "--input-type=module", "-e", program];
+    const output = execFileSync("unshare", args, { cwd: ROOT, env: { PATH: process.env.PATH }, encoding: "utf8" });
+    expect(output).toBe("10.64.3.2\n10.64.3.2\n10.64.2.2\n");
+  });
 });
 
 unlessMissing(missing ?? missingPrograms("tc", "iptables")).describe("the periodic repair", () => {
