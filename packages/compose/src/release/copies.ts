@@ -42,6 +42,10 @@ export const engineWaitOf = (allocation: AllocListStub): string | undefined =>
 export const copiesOf = ({ allocations }: ObservedJob, group: string): AllocListStub[] =>
   allocations.filter((each) => each.TaskGroup === group && each.DesiredStatus === "run" && !each.NextAllocation);
 
+/** Whether a copy of the group is on a node that does not respond. */
+export const isAway = (main: ObservedJob, group: string): boolean =>
+  copiesOf(main, group).some(({ ClientStatus }) => ClientStatus === "unknown");
+
 /** Whether fewer copies of the current version's group run than it should have. */
 export const lacksCopies = (main: ObservedJob, group: string): boolean =>
   copiesOf(main, group).filter((each) => !isDown(each)).length < (findGroup(main.versions[0], group)?.Count ?? 0);

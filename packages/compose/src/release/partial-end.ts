@@ -3,7 +3,7 @@
 // make the version stable, which is the proof that all of its services have worked.
 import { findGroup, hasEndedInPart, type Job, type TaskGroup } from "@steppe/structs";
 
-import { copiesOf, deploymentOf, hasPassed, lacksCopies } from "./copies.js";
+import { copiesOf, deploymentOf, hasPassed, isAway, lacksCopies } from "./copies.js";
 import { isSameGroup, namesOf } from "./groups.js";
 import type { ObservedJob } from "./model.js";
 import { isAcceptance, isScaling } from "./releases.js";
@@ -33,9 +33,6 @@ export function mayEndInPart(main: ObservedJob): boolean {
   if (Object.values(deployment.TaskGroups).some((group) => group.DesiredCanaries > 0 && !group.Promoted)) return false;
   return !current.TaskGroups.some((group) => hasOutdatedCopy(main, group));
 }
-
-const isAway = (main: ObservedJob, group: string): boolean =>
-  copiesOf(main, group).some(({ ClientStatus }) => ClientStatus === "unknown");
 
 /** A copy on a node that is down can be older than all kept versions. */
 const hasOutdatedCopy = (main: ObservedJob, group: TaskGroup): boolean =>

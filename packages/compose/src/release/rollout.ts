@@ -24,6 +24,7 @@ import {
   hasPassed,
   hasStarted,
   isDown,
+  isAway,
   isHealthy,
   lacksCopies,
   statesOf,
@@ -166,8 +167,8 @@ class Rollout {
   }
 
   #lacksNode({ Name }: TaskGroup): boolean {
-    const isAway = copiesOf(this.watch.main, Name).some(({ ClientStatus }) => ClientStatus === "unknown");
-    return this.#unplaced.includes(Name) || (isAway && lacksCopies(this.watch.main, Name));
+    const { main } = this.watch;
+    return this.#unplaced.includes(Name) || (isAway(main, Name) && lacksCopies(main, Name));
   }
 
   #showHealth(): void {
