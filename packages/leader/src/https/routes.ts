@@ -54,8 +54,8 @@ export function lostInstancesOf(view: ReadView, route: string, namespace: string
 }
 
 /**
- * Undefined if only the node knew the address, as one from a variable. So it is for a port in the node's own network,
- * which another program can take once the task has exited.
+ * Undefined if only the node knew the address, such as one from a variable. Also undefined for a port in the node's own
+ * network, because another program can take that port once the task has exited.
  */
 function instanceOf(alloc: Allocation, { Address: given, AddressMode, PortLabel }: Service): RouteInstance | undefined {
   const [own, ids] = [alloc.NetworkStatus?.Address, { NodeID: alloc.NodeID, AllocID: alloc.ID }];
