@@ -30,7 +30,6 @@ import { diskHolders } from "./reconciliation/disk-holders.js";
 import { evaluateAgain, evaluateAt, FollowUps } from "./reconciliation/follow-ups.js";
 import { applyInterruptions } from "./reconciliation/interruptions.js";
 import { acceptLateResults } from "./reconciliation/late-results.js";
-import { keepOneOffSlot } from "./reconciliation/one-off.js";
 import { stoppingCopies } from "./reconciliation/unreported-stops.js";
 import {
   type GroupChanges,
@@ -133,7 +132,6 @@ function* reconcile(
     failedDeployment: current?.Status === DeploymentStatus.failed ? current : undefined,
     keepsVersions: rollout.canarying || rollout.hasFailed || rollout.isPaused || keptVersion !== undefined,
   });
-  keepOneOffSlot(job, lists);
   lists.interrupted = applyInterruptions(run, group, lists.interrupted);
   // The reconciler removes canaries from the lists, but they still count as placed on their nodes.
   const present = { ...lists };

@@ -10,6 +10,7 @@ import {
   type Job,
   JobType,
   NodeStatus,
+  ONE_OFF_META,
   serverTerminal,
   type TaskGroup,
   terminalStatus,
@@ -144,15 +145,23 @@ export function* classifyAllocations(
     }
   }
   for (const alloc of lists.lost.splice(0)) lists[staysLost(alloc, job) ? "stopping" : "lost"].push(alloc);
+  // A one-off command that was preempted is not replaced either.
+  for (const alloc of isOneOff(job) ? lists.displaced.splice(0) : [])
+    if (!lists.stopping.includes(alloc) && !lists.interrupted.includes(alloc)) lists.done.push(alloc);
   for (const alloc of [...lists.disconnecting, ...lists.unknown])
     if (awaitsReport(alloc) || !isDue(replaceDisconnectedAtMs(alloc, scope.nowMs), scope.nowMs))
       lists.awaited.add(alloc);
   return lists;
 }
 
-/** An exclusive run may have done its work before its node was lost. Only a new version of its job repeats it. */
+const isOneOff = ({ Type, Meta }: Job): boolean => Type === JobType.batch && Meta?.[ONE_OFF_META] !== undefined;
+
+/**
+ * Whether only a new version of its job repeats a lost run. An exclusive run may have done its work. A one-off command
+ * starts only for its attached caller, so a replacement would fail without a start and hide the reason.
+ */
 const staysLost = (alloc: Allocation, job: Job): boolean =>
-  isExclusiveRun(alloc) && isOfVersion(alloc, job) && !alloc.NextAllocation;
+  (isExclusiveRun(alloc) || isOneOff(job)) && isOfVersion(alloc, job) && !alloc.NextAllocation;
 
 /** Whether a returning node has kept this lost allocation, and has yet to report what has become of it. */
 const awaitsReport = (alloc: Allocation): boolean =>
