@@ -9,6 +9,7 @@ import {
   type Job,
   routesOf,
   type Service,
+  servicePort,
   type ServiceRegistration,
   singlePorts,
   splitRoute,
@@ -61,12 +62,10 @@ function instanceOf(alloc: Allocation, { Address: given, AddressMode, PortLabel 
   const [own, ids] = [alloc.NetworkStatus?.Address, { NodeID: alloc.NodeID, AllocID: alloc.ID }];
   const port = singlePorts(alloc).find(({ Label }) => Label === PortLabel);
   if (given || !own) return undefined;
-  if (AddressMode === "alloc") {
-    const Port = port ? Math.max(port.To ?? 0, 0) || port.Value : Number(PortLabel);
-    return Port > 0 ? { ...ids, Address: own, Port } : undefined;
-  }
-  const isPublished = ["", "auto", "host"].includes(AddressMode);
-  return isPublished && port?.HostIP ? { ...ids, Address: port.HostIP, Port: port.Value } : undefined;
+  const isInside = AddressMode === "alloc";
+  const published = ["", "auto", "host"].includes(AddressMode) ? port?.HostIP : undefined;
+  const [Address, Port] = [isInside ? own : published, servicePort(port, PortLabel, isInside)];
+  return Address && Port > 0 ? { ...ids, Address, Port } : undefined;
 }
 
 export const proxiesOf = (view: ReadView): Allocation[] =>

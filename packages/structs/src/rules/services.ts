@@ -5,6 +5,7 @@ import type { TaskGroup } from "../objects/jobs/task-group.js";
 import type { Task } from "../objects/jobs/task.js";
 import { SIDECAR_SUFFIX } from "../objects/mesh.js";
 import { isHeld } from "../objects/migration.js";
+import type { AllocatedPort } from "../objects/network.js";
 import type { ServiceRegistration } from "../objects/services/service-registration.js";
 
 /** The log version from which servers know the owners of service names. */
@@ -100,3 +101,13 @@ export function heldServiceNames(job: Job): string[] {
 /** A check with a warning is no failure. */
 export const passesChecks = ({ Checks }: Pick<ServiceRegistration, "Checks">): boolean =>
   (Checks ?? []).every(({ Status }) => Status === "passing" || Status === "warning");
+
+/** The port number for a service's label, which is a number unless it names `port`. Only `isInside` applies `To`. */
+export function servicePort(
+  port: Pick<AllocatedPort, "Value" | "To"> | undefined,
+  label: string,
+  isInside: boolean,
+): number {
+  if (!port) return /^\d+$/.test(label) ? Number(label) : 0;
+  return isInside && port.To && port.To > 0 ? port.To : port.Value;
+}

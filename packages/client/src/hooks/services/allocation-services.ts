@@ -11,6 +11,7 @@ import {
   type Service,
   type ServiceCheck,
   type ServiceKey,
+  servicePort,
   type ServiceRegistration,
   type Task,
   type TaskGroup,
@@ -341,8 +342,7 @@ export class AllocationServices {
       )
       .find((port) => port.Label === label);
     const found = mapped ?? fromTasks;
-    const number = /^\d+$/.test(label) ? Number(label) : 0;
-    const port = found ? (inside && (found.To ?? 0) > 0 ? (found.To ?? 0) : found.Value) : number;
+    const port = servicePort(found, label, inside);
     const address = service.Address === "" ? own || (found?.HostIP ?? outside) : env.interpolate(service.Address);
     return { address, port };
   }
