@@ -44,6 +44,7 @@ export { missingFeatures } from "./nodes/missing-features.js";
 export { CSIUsage } from "./nodes/csi.js";
 export { type IdAndTime, newEvaluation, nextEvaluation } from "./new-evaluation.js";
 export { isFullyRunning, pendingTasks } from "./pending-tasks.js";
+export { isLastResort } from "./lost-copies.js";
 export { keptByReturningNode, lostWithNode, OutageEvent, wasDrainedInOutage } from "./returning-node.js";
 export { displacedCopies, hasSlot } from "./reconciliation/displaced-copies.js";
 export { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";

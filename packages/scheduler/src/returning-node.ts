@@ -19,7 +19,8 @@ import {
   terminalStatus,
 } from "@steppe/structs";
 
-import { areInterchangeable } from "./availability.js";
+import { areInterchangeable, isKnownToServe } from "./availability.js";
+import { isLastResort } from "./lost-copies.js";
 import { GroupFeasibility } from "./nodes/feasibility.js";
 import { QuotaBudget, quotaOf } from "./nodes/quotas.js";
 import { isOfVersion } from "./reconciliation/classification.js";
@@ -62,7 +63,8 @@ export function lostWithNode(view: ReadView, node: Node): Allocation[] {
 
 /**
  * The lost allocations that a returning node keeps: those that the job still wants there, and whose replacements have
- * not started, or have failed. The job's next evaluation stops such a replacement.
+ * not started, or have failed. The job's next evaluation stops such a replacement. A copy that has been getting calls
+ * is also kept while its replacement runs but does not serve: see `resolveReconnects`.
  *
  * @param described the node as its agent describes it now
  */
@@ -89,11 +91,17 @@ export function keptByReturningNode(view: ReadView, node: Node, described: Node)
     const successors = (alloc: Allocation): Allocation[] =>
       (byName.get(alloc.Name) ?? []).filter((other) => replaces(other, alloc));
     const hasReplacement = (alloc: Allocation): boolean => !successors(alloc).every(terminalStatus);
-    const complete = completeGroups(job, allocs);
+    const serves = (alloc: Allocation): boolean => isKnownToServe(view, alloc, Infinity);
+    const [running, serving] = [completeGroups(job, allocs), completeGroups(job, allocs.filter(serves))];
+    const isNeeded = (alloc: Allocation): boolean => {
+      const getsCalls = isLastResort(view, alloc);
+      if (!getsCalls && needsReplacement(alloc.Job, job, alloc.TaskGroup)) return false;
+      if (successors(alloc).some(getsCalls ? serves : hasTakenOver)) return false;
+      return isCanary(alloc) || !(getsCalls ? serving : running).has(alloc.TaskGroup);
+    };
     return lost
       .filter((alloc) => canContinue(alloc) && isWanted(view, job, alloc, described, hasReplacement(alloc)))
-      .filter((alloc) => !successors(alloc).some(hasTakenOver))
-      .filter((alloc) => isCanary(alloc) || !complete.has(alloc.TaskGroup))
+      .filter(isNeeded)
       .filter(fitsQuota);
   });
 }
@@ -130,7 +138,7 @@ const canContinue = (alloc: Allocation): boolean =>
 function isWanted(view: ReadView, job: Job, alloc: Allocation, node: Node, hasReplacement: boolean): boolean {
   const [group, index] = [findGroup(job, alloc.TaskGroup), Math.max(nameIndex(alloc), 0)];
   if (!group || !hasSlot(alloc, group) || alloc.DesiredTransition?.Migrate === true) return false;
-  if (alloc.Job.CreateIndex !== job.CreateIndex || needsReplacement(alloc.Job, job, group.Name)) return false;
+  if (alloc.Job.CreateIndex !== job.CreateIndex) return false;
   // A new version of batch work runs again, even with the same tasks.
   const isBatch = job.Type === JobType.batch || job.Type === JobType.sysbatch;
   if (isBatch && alloc.Job.Version !== job.Version) return false;

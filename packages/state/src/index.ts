@@ -124,7 +124,13 @@ export { httpsRowKey, type HttpsWrite } from "./commands/https.js";
 export { domainConflict, HTTPS_TABLES, jobsWithDomain } from "./rules/https.js";
 export { encryptsSecretRows, SECRET_TABLES } from "./rules/keyring.js";
 export { orderKey } from "./schema/rows.js";
-export { approvedCount, approvedVersion, countBehindCanaries, deploymentOf } from "./rules/jobs/approved-versions.js";
+export {
+  approvedCount,
+  approvedVersion,
+  countBehindCanaries,
+  deploymentOf,
+  lacksPromotion,
+} from "./rules/jobs/approved-versions.js";
 export {
   absorbs,
   byNewName,

@@ -1,6 +1,6 @@
-import { afterAll, beforeAll, expect, test } from "@jest/globals";
+import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
 
-import type { AllocListStub } from "../../../packages/structs/src/index.js";
+import type { AllocListStub, NodeListStub } from "../../../packages/structs/src/index.js";
 import type { Machine } from "../../support/machines/machine.js";
 import { missingForSite, SteadySite } from "../../support/machines/steady-site.js";
 import { unlessMissing } from "../../support/prerequisite.js";
@@ -32,42 +32,68 @@ unlessMissing(missingForSite).describe("a machine without its agent, with the se
     expect(open.split("\n").filter((line) => line.includes("/var/lib/steppe/"))).toEqual([]);
   });
 
-  test("keeps a service's only copies in use until their slow replacements are healthy", async () => {
-    const { cluster } = site;
-    const { desk } = cluster;
-    const before = await desk.type("cat site/compose.yaml");
-    const file = JSON.parse(before);
-    for (const service of Object.values(file.services)) {
-      service.deploy.replicas = 1;
-      service.command[2] = `sleep 10; ${service.command[2]}`;
-    }
-    file.services.app.healthcheck = { test: "wget -qO- 127.0.0.1:8000", interval: "1s", start_period: "30s" };
-    await desk.write("/root/site/compose.yaml", JSON.stringify(file));
-    await desk.type("steppe job run site/compose.yaml 2>&1");
-    for (const service of ["app", "nginx"]) {
+  describe("keeps a service's only copy in use until its slow replacement is healthy", () => {
+    let before: string;
+    let file;
+    const release = async () => {
+      await site.cluster.desk.write("/root/site/compose.yaml", JSON.stringify(file));
+      await site.cluster.desk.type("steppe job run site/compose.yaml 2>&1");
+    };
+
+    beforeAll(async () => {
+      before = await site.cluster.desk.type("cat site/compose.yaml");
+      file = JSON.parse(before);
+      for (const service of Object.values(file.services)) {
+        service.deploy.replicas = 1;
+        service.command[2] = `sleep 20; ${service.command[2]}`;
+      }
+      file.services.app.healthcheck = { test: "wget -qO- 127.0.0.1:8000", interval: "1s", start_period: "40s" };
+      await release();
+    });
+    afterAll(async () => {
+      await site.cluster.desk.write("/root/site/compose.yaml", before);
+      await site.spread();
+    });
+
+    test.each([
+      ["app", "the agent stays away"],
+      ["nginx", "the agent stays away"],
+      ["app", "the agent returns"],
+      ["nginx", "the agent returns"],
+      ["app", "it is released"],
+      ["nginx", "it is released"],
+    ])("%s, if %s meanwhile", async (service, event) => {
+      const { cluster } = site;
       const runs = async (one: Machine) =>
         (await site.containers([one])).some((name) => name.startsWith(`/${service}-`));
       const owner = cluster.servers[(await Promise.all(cluster.servers.map(runs))).indexOf(true)];
       const via = cluster.servers.find((one) => one !== owner);
-      const isReplaced = async () =>
-        (await cluster.request<AllocListStub[]>("/v1/job/site/allocations", { via })).some(
-          ({ TaskGroup, NodeName, ClientStatus, TaskStates }) =>
-            TaskGroup === service &&
-            NodeName !== owner.name &&
-            ClientStatus === "running" &&
-            TaskStates[service].Health === "healthy",
+      const replacement = async () =>
+        (await cluster.request<AllocListStub[]>("/v1/job/site/allocations", { via })).find(
+          ({ TaskGroup, NodeName, ClientStatus }) =>
+            TaskGroup === service && NodeName !== owner.name && ClientStatus === "running",
         );
+      const isReplaced = async () => (await replacement())?.TaskStates[service].Health === "healthy";
       const sinceMs = Date.now();
       await owner.type("systemctl stop steppe");
+      await until(replacement, "the start of the replacement");
+      if (event === "the agent returns") {
+        await owner.type("systemctl start steppe");
+        const nodes = () => cluster.request<NodeListStub[]>("/v1/nodes", { via });
+        await until(async () => (await nodes()).every(({ Status }) => Status === "ready"), "the node's return");
+        expect(await isReplaced()).toBe(false);
+      } else if (event === "it is released") {
+        file.services[service].environment = { RELEASE: "2" };
+        await release();
+      }
       await until(isReplaced, "the replacement");
       expect(await failuresSince(sinceMs)).toEqual([]);
       await owner.type("systemctl start steppe");
       await until(async () => (await site.containers()).length === 2, "the end of the lost copies");
       await cluster.waitUntilHealthy();
-    }
-    await desk.write("/root/site/compose.yaml", before);
-    await site.spread();
-  }, 600_000);
+      expect(await failuresSince(sinceMs)).toEqual([]);
+    });
+  });
 
   test.each([
     ["is stopped", "systemctl stop steppe", "systemctl start steppe"],

@@ -1,5 +1,5 @@
 // What the cluster network should hold, by the rest of the state. `Assigned` is left to `assignments.ts`.
-import { availability, isKnownToServe } from "@steppe/scheduler";
+import { availability, isKnownToServe, isLastResort } from "@steppe/scheduler";
 import { groupBy } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
@@ -23,8 +23,6 @@ import {
   SHUTDOWN_DELAY_EVENT,
   terminalStatus,
 } from "@steppe/structs";
-
-import { isLastResort } from "../services/lost-copies.js";
 
 /** Every node has a firewall rule for each target, and gets the whole list when one changes. */
 const TARGETS_MAX = 256;

@@ -1,5 +1,5 @@
 // Where the ingress sends each domain's requests, and which of its proxies serve.
-import { isKnownToServe } from "@steppe/scheduler";
+import { isKnownToServe, isLastResort } from "@steppe/scheduler";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
@@ -16,7 +16,6 @@ import {
   terminalStatus,
 } from "@steppe/structs";
 
-import { isLastResort } from "../services/lost-copies.js";
 import { servingInstances } from "../services/serving-instances.js";
 
 /** The routes that jobs name, each with its namespace. */

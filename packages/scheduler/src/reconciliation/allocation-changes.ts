@@ -1,4 +1,4 @@
-import { type Allocation, EvalTrigger } from "@steppe/structs";
+import { type Allocation, EvalTrigger, NO_TRANSITION } from "@steppe/structs";
 import { clientStatusState, lostAtMs } from "./disconnection.js";
 import type { EvaluationRun } from "../evaluation-run.js";
 import type { FollowUps } from "./follow-ups.js";
@@ -9,7 +9,7 @@ import { replaceDisconnectedAtMs } from "./reschedule.js";
 export function applyDisconnects(
   run: EvaluationRun,
   followUps: FollowUps,
-  { disconnects, reconnects }: Pick<GroupChanges, "disconnects" | "reconnects">,
+  { disconnects, reconnects, handovers = [] }: Pick<GroupChanges, "disconnects" | "reconnects"> & Partial<GroupChanges>,
   stillUnknown: readonly Allocation[],
 ): void {
   const { nowMs } = run.context;
@@ -25,8 +25,12 @@ export function applyDisconnects(
     const atMs = lostAtMs(alloc, nowMs);
     if (atMs < Infinity) followUps.request(alloc, Math.ceil(atMs), EvalTrigger.maxDisconnectTimeout);
   }
-  for (const alloc of reconnects) {
-    const states = [...(alloc.AllocStates ?? []), clientStatusState(alloc.ClientStatus, nowMs)];
-    run.builder.change(alloc, { AllocStates: states });
+  const reconnected = ({ AllocStates, ClientStatus }: Allocation): Pick<Allocation, "AllocStates"> => ({
+    AllocStates: [...(AllocStates ?? []), clientStatusState(ClientStatus, nowMs)],
+  });
+  for (const alloc of reconnects) run.builder.change(alloc, reconnected(alloc));
+  for (const alloc of handovers) {
+    const DesiredTransition = { ...NO_TRANSITION, ...alloc.DesiredTransition, Migrate: true, StartFirst: true };
+    run.builder.change(alloc, { ...reconnected(alloc), DesiredTransition });
   }
 }

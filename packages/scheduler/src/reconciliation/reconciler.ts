@@ -59,6 +59,8 @@ export interface GroupChanges {
   readonly disconnects: Allocation[];
   /** Allocations that keep running after their node has reconnected. */
   readonly reconnects: Allocation[];
+  /** Reconnected allocations that keep running until their replacements serve. */
+  readonly handovers: Allocation[];
   readonly updates: DesiredUpdates;
   /** How many canaries the deployment requires. */
   desiredCanaries: number;
@@ -115,6 +117,7 @@ function noChanges(): GroupChanges {
     later: [],
     disconnects: [],
     reconnects: [],
+    handovers: [],
     updates: noUpdates(),
     desiredCanaries: 0,
     waiting: 0,

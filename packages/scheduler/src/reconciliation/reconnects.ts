@@ -1,15 +1,22 @@
-import { type Allocation, isCanary } from "@steppe/structs";
+import { type Allocation, AllocClientStatus, disconnectPolicy, isCanary } from "@steppe/structs";
 
+import { availability } from "../availability.js";
+import { mayServeUntilReplaced } from "../lost-copies.js";
 import { type ClassifiedAllocations, isOfVersion } from "./classification.js";
-import { reconnectWinner } from "./disconnection.js";
+import { reconnectWinner, survivesDisconnect } from "./disconnection.js";
 import { StopReason } from "./stop-reasons.js";
+import { needsReplacement } from "./task-changes.js";
 
 interface Changes {
   readonly stops: { alloc: Allocation; reason: string }[];
   readonly reconnects: Allocation[];
+  readonly handovers: Allocation[];
 }
 
-/** For each reconnected allocation, keeps either it or its replacement, and stops the other. */
+/**
+ * For each reconnected allocation, keeps either it or its replacement, and stops the other. If the replacement wins but
+ * does not serve yet, the original becomes a move with `start_first`, which the drainer ends.
+ */
 export function resolveReconnects(lists: ClassifiedAllocations, changes: Changes): void {
   for (const original of lists.reconnecting) {
     const others = lists.live.filter(
@@ -21,9 +28,10 @@ export function resolveReconnects(lists: ClassifiedAllocations, changes: Changes
     );
     const superseded = others.some((alloc) => !isOfVersion(original, alloc.Job));
     const leaves = others.length > 0 && original.DesiredTransition?.Migrate === true;
-    const winner = superseded || leaves ? others[0] : reconnectWinner(original, others);
+    const winner = (superseded || leaves ? others[0] : chooseWinner(original, others, lists)) ?? original;
     if (winner !== original) {
-      changes.stops.push({ alloc: original, reason: StopReason.reconnected });
+      if (!serves(winner, lists) && canHandOver(original, winner)) changes.handovers.push(original);
+      else changes.stops.push({ alloc: original, reason: StopReason.reconnected });
       continue;
     }
     changes.reconnects.push(original);
@@ -35,4 +43,22 @@ export function resolveReconnects(lists: ClassifiedAllocations, changes: Changes
     for (const alloc of others) changes.stops.push({ alloc, reason: StopReason.reconnected });
   }
   lists.reconnecting = [];
+}
+
+const serves = (alloc: Allocation, { silent }: ClassifiedAllocations): boolean =>
+  availability(alloc, Infinity) === "serving" && !silent.has(alloc);
+
+/** The machine may have rebooted, so a copy without data gives way unless its `disconnect` block says otherwise. */
+function chooseWinner(original: Allocation, others: readonly Allocation[], lists: ClassifiedAllocations): Allocation {
+  const running = others.find(({ ClientStatus }) => ClientStatus === AllocClientStatus.running);
+  if (!running || !mayServeUntilReplaced(original)) return reconnectWinner(original, others);
+  if (!survivesDisconnect(original)) return running;
+  const isWorse = availability(original, Infinity) === "down" && serves(running, lists);
+  return isWorse && disconnectPolicy(original).reconcile === "best_score" ? running : reconnectWinner(original, others);
+}
+
+function canHandOver(original: Allocation, successor: Allocation): boolean {
+  const { Migrate, StartFirst } = original.DesiredTransition ?? {};
+  if (original.ClientStatus !== AllocClientStatus.running || (Migrate && !StartFirst)) return false;
+  return mayServeUntilReplaced(original) && !needsReplacement(original.Job, successor.Job, successor.TaskGroup);
 }

@@ -91,7 +91,7 @@ function hostOf(address: string): string {
   return (colon < 0 ? address : address.slice(0, colon)).replace(/^\[(.*)\]$/, "$1");
 }
 
-const NO_TRANSITION: DesiredTransition = Object.freeze({
+export const NO_TRANSITION: DesiredTransition = Object.freeze({
   Migrate: null,
   Reschedule: null,
   ForceReschedule: null,

@@ -21,6 +21,7 @@ describe("a lost copy whose machine may still run", () => {
   const Services = [{ Name: "web", Provider: "nomad", PortLabel: "8000", AddressMode: "alloc", HTTPS: [ROUTE] }];
   const webJob = (group = {}) => jobOf("web", { Networks: [{ Mode: "cluster" }], Services, ...group });
   const HEALTHY = { TaskStates: { t: { State: "running", Health: "healthy", StartedAt: "2026-01-01T00:00:00Z" } } };
+  const [CANARY, RELEASE] = [{ Update: { Canary: 1 } }, { Meta: { tag: "2" } }];
   const inUse = () => [
     [...cluster.server.state.scan("clusterNetwork")].find(({ Kind }) => Kind === "group")?.LostTargets ?? [],
     lostInstancesOf(cluster.server.state, ROUTE, "default").map(({ Address, Port }) => `${Address}:${Port}`),
@@ -59,6 +60,99 @@ describe("a lost copy whose machine may still run", () => {
     expect(cluster.live("web").map((copy) => copy.ID === ID)).toEqual([false]);
   });
 
+  const withHealth = (Health: string) => ({ TaskStates: { t: { ...HEALTHY.TaskStates.t, Health } } });
+  const rowOf = ({ ID }) => cluster.server.state.get("allocations", ID);
+  const liveIDs = () => cluster.live("web").map(({ ID }) => ID);
+
+  /** Lets the agent return while the replacement runs and is not healthy. Its checks have not run again yet. */
+  async function returnEarly(group = {}, meanwhile = () => Promise.resolve()) {
+    const copy = await lose(group);
+    const replacement = cluster.live("web").find(({ ID }) => ID !== copy.ID);
+    await cluster.report(replacement, "running", withHealth("unhealthy"));
+    await meanwhile();
+    cluster.reconnect(copy.NodeID);
+    await cluster.pass(2);
+    return { copy, replacement };
+  }
+
+  test.each([
+    ["nothing else happens", {}, undefined],
+    ["the count has risen", {}, () => cluster.register(webJob({ Count: 2 }))],
+    ["a release has a canary", CANARY, () => cluster.register(webJob({ ...CANARY, ...RELEASE }))],
+  ])("outlasts its agent's return until its replacement is healthy, if %s", async (_name, group, meanwhile) => {
+    const { copy, replacement } = await returnEarly(group, meanwhile);
+    expect(inUse()).toEqual(USED);
+    await cluster.report(copy, "running", withHealth("unknown"));
+    await cluster.pass(2);
+    expect(inUse()).toEqual(USED);
+    await cluster.report(copy, "running", HEALTHY);
+    cluster.elect();
+    await cluster.pass(30);
+    expect(liveIDs()).toEqual(expect.arrayContaining([copy.ID, replacement.ID]));
+    await cluster.report(replacement, "running", HEALTHY);
+    await cluster.pass(2);
+    expect([rowOf(copy).DesiredStatus, rowOf(replacement).DesiredStatus]).toEqual(["stop", "run"]);
+  });
+
+  test("waits like that with lost_after, if its replacement is to be kept", async () => {
+    const { copy, replacement } = await returnEarly({ Disconnect: { LostAfter: 1e12, Reconcile: "keep_replacement" } });
+    await cluster.report(copy, "running", HEALTHY);
+    await cluster.pass(30);
+    expect(liveIDs()).toHaveLength(2);
+    await cluster.report(replacement, "running", HEALTHY);
+    await cluster.pass(2);
+    expect(liveIDs()).toEqual([replacement.ID]);
+  });
+
+  test("stays if its replacement fails for good after the return", async () => {
+    const { copy, replacement } = await returnEarly({ ReschedulePolicy: { Attempts: 0, Unlimited: false } });
+    await cluster.report(copy, "running", HEALTHY);
+    await cluster.pass(2);
+    await cluster.report(replacement, "failed");
+    await cluster.pass(30);
+    expect(liveIDs()).toEqual([copy.ID]);
+    expect(rowOf(copy).DesiredTransition.Migrate).toBe(false);
+  });
+
+  test("does not displace a starting replacement after a reboot", async () => {
+    const { copy, replacement } = await returnEarly();
+    await cluster.report(copy, "pending", withHealth("unhealthy"));
+    await cluster.pass(2);
+    expect([liveIDs(), inUse()]).toEqual([[replacement.ID], UNUSED]);
+  });
+
+  test("gets no calls before its checks pass if its task has started again", async () => {
+    const { copy } = await returnEarly();
+    const StartedAt = new Date(cluster.clock.nowMs()).toISOString();
+    await cluster.report(copy, "running", { TaskStates: { t: { State: "running", Health: "unknown", StartedAt } } });
+    await cluster.pass(2);
+    expect(inUse()).toEqual(UNUSED);
+  });
+
+  test("gives way to a healthy replacement after a reboot, also with lost_after", async () => {
+    const { copy, replacement } = await returnEarly({ Disconnect: { LostAfter: 1e12 } });
+    await cluster.report(replacement, "running", HEALTHY);
+    await cluster.report(copy, "pending", withHealth("unhealthy"));
+    await cluster.pass(2);
+    expect(liveIDs()).toEqual([replacement.ID]);
+  });
+
+  test("gets calls during a release until its canary is promoted", async () => {
+    await lose(CANARY);
+    await cluster.register(webJob({ ...CANARY, ...RELEASE }));
+    await cluster.pass(2);
+    expect(inUse()).toEqual(USED);
+    const canary = cluster.live("web").find(({ DeploymentStatus }) => DeploymentStatus?.Canary);
+    await cluster.report(canary, "running", { ...HEALTHY, DeploymentStatus: { Healthy: true } });
+    const promotion = { DeploymentID: canary.DeploymentID, All: true };
+    expect((await cluster.server.ask("PUT", `/v1/deployment/promote/${canary.DeploymentID}`, promotion)).status).toBe(
+      200,
+    );
+    await cluster.report(canary, "running", withHealth("unhealthy"));
+    await cluster.pass(2);
+    expect(inUse()).toEqual(UNUSED);
+  });
+
   test("still gets them after a higher count", async () => {
     await lose();
     await cluster.register(webJob({ Count: 2 }));
@@ -69,7 +163,7 @@ describe("a lost copy whose machine may still run", () => {
     ["a stop", () => cluster.server.ask("DELETE", "/v1/job/web")],
     ["its own stop", ({ ID }) => cluster.server.ask("PUT", `/v1/allocation/${ID}/stop`)],
     ["a count of 0", () => cluster.register(webJob({ Count: 0 }))],
-    ["a release", () => cluster.register(webJob({ Meta: { tag: "2" } }))],
+    ["a release", () => cluster.register(webJob(RELEASE))],
     ["the removal of its node", ({ NodeID }) => cluster.server.ask("PUT", `/v1/node/${NodeID}/purge`)],
   ])("gets none after %s", async (_name, act) => {
     const copy = await lose();

@@ -3,6 +3,7 @@ import {
   clientTerminal,
   type DesiredTransition,
   JOB_FEATURES_LOG_VERSION,
+  NO_TRANSITION,
   serverTerminal,
 } from "@steppe/structs";
 import type { Allocation, Evaluation } from "../../schema/rows.js";
@@ -56,14 +57,6 @@ export interface AllocDesiredTransitionPayload {
   allocs: Record<string, Partial<DesiredTransition>>;
   evaluations: Evaluation[];
 }
-
-const NO_TRANSITION: DesiredTransition = {
-  Migrate: null,
-  Reschedule: null,
-  ForceReschedule: null,
-  NoShutdownDelay: null,
-  MigrateDisablePlacement: null,
-};
 
 /** Asks the scheduler to move or replace allocations. */
 export const allocDesiredTransition = command<AllocDesiredTransitionPayload, { index: number }>({

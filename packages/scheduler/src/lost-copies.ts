@@ -1,0 +1,69 @@
+// The servers give a node up within seconds, also if only its agent is stopped. Its copies then still serve, and a
+// service with a single one would be down until the replacement is healthy.
+import { approvedVersion, deploymentOf, jobKey, lacksPromotion, type ReadView } from "@steppe/state";
+import {
+  type Allocation,
+  AllocClientStatus,
+  AllocDesiredStatus,
+  disconnectPolicy,
+  findGroup,
+  hasStarted,
+  isUnreachableNode,
+  type Job,
+  type Node,
+  NodeStatus,
+  type TaskGroup,
+  terminalStatus,
+} from "@steppe/structs";
+
+import { areInterchangeable, availability } from "./availability.js";
+import { usesDeployments } from "./reconciliation/deployments.js";
+import { needsReplacement } from "./reconciliation/task-changes.js";
+import { parseTimestampMs } from "./timestamps.js";
+
+/**
+ * Whether a copy may serve while its replacement starts. One with data of its own may not, because the replacement or a
+ * restore would lose its writes. Nor may one that its node stops by itself.
+ */
+export function mayServeUntilReplaced(alloc: Allocation): boolean {
+  const group = findGroup(alloc.Job, alloc.TaskGroup);
+  if (!group || !areInterchangeable(alloc.Job, group) || Object.keys(group.Volumes ?? {}).length > 0) return false;
+  return disconnectPolicy(alloc).stopAfterMs === undefined;
+}
+
+/** Whether a lost copy gets calls while no other serves. A node that sends them first probes the copy's machine. */
+export function isLastResort(view: ReadView, alloc: Allocation): boolean {
+  const node = view.get("nodes", alloc.NodeID);
+  if (!node || !(isUnreachableNode(node) ? hasServedUntilLost(node, alloc) : awaitsChecks(alloc))) return false;
+  const job = view.get("jobs", jobKey(alloc.Namespace, alloc.JobID));
+  const group = findGroup(job, alloc.TaskGroup);
+  if (!job || !group || job.Stop || group.Count === 0 || job.CreateIndex !== alloc.Job.CreateIndex) return false;
+  const { Migrate, StartFirst } = alloc.DesiredTransition ?? {};
+  return (!Migrate || StartFirst === true) && mayServeUntilReplaced(alloc) && !isRetired(view, job, group, alloc);
+}
+
+function hasServedUntilLost(node: Node, alloc: Allocation): boolean {
+  // The registrations end with the node, before the scheduler has marked its allocations.
+  const isAboutToBeLost = node.Status === NodeStatus.down && !terminalStatus(alloc);
+  if (alloc.ClientStatus !== AllocClientStatus.lost && !isAboutToBeLost) return false;
+  const lastReport = { ...alloc, ClientStatus: AllocClientStatus.running, DesiredStatus: AllocDesiredStatus.run };
+  return hasStarted(alloc) && availability(lastReport, Infinity) === "serving";
+}
+
+/** Whether a returning node has kept the copy, whose tasks still run and have not been checked again yet. */
+function awaitsChecks(alloc: Allocation): boolean {
+  const lost = alloc.AllocStates?.findLast(({ Value }) => Value === AllocClientStatus.lost);
+  if (!lost || availability(alloc, Infinity) !== "unknown" || !hasStarted(alloc)) return false;
+  const startsMs = Object.values(alloc.TaskStates ?? {}).map(({ StartedAt }) => parseTimestampMs(StartedAt ?? "") ?? 0);
+  return startsMs.every((startMs) => startMs <= (parseTimestampMs(lost.Time) ?? 0));
+}
+
+/** The approved version serves until a release has promoted its canaries or, without any, has placed a copy. */
+function isRetired(view: ReadView, job: Job, group: TaskGroup, { Job: own }: Allocation): boolean {
+  if (!needsReplacement(own, job, group.Name)) return false;
+  const approved = approvedVersion(view, job, group.Name);
+  if (!approved || needsReplacement(own, approved, group.Name) || !usesDeployments(job, group)) return true;
+  const release = deploymentOf(view, job)?.TaskGroups[group.Name];
+  // The deployment of a stable version may have been collected.
+  return job.Stable || (release !== undefined && release.PlacedAllocs > 0 && !lacksPromotion(release));
+}
