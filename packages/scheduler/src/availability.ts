@@ -128,7 +128,9 @@ export class DisruptionBudget {
     const copies = live.filter((alloc) => !this.#isApart(alloc));
     this.#canaries = this.#poolOf(canaries, new Set(canaries.map(({ Name }) => Name)).size);
     if (job.Type === JobType.service) {
-      const placed = countInEffect(job, copies, wanted.approvedCount);
+      // Without a record only the copies tell the count, and the caller leaves out those on silent nodes.
+      const fallback = copies.length === 0 ? findGroup(job, groupName)?.Count : undefined;
+      const placed = countInEffect(job, copies, wanted.approvedCount ?? fallback);
       this.#copies = this.#poolOf(
         copies,
         Math.min(placed, countLimit(job, groupName, copies, wanted.approvedCount)) - (wanted.abandoned ?? 0),

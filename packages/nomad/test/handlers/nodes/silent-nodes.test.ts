@@ -358,3 +358,16 @@ test("a job's health and its explanation name the silent node of a copy, until t
   await cluster.secondsUntil(A, "ready");
   expect(await areNamed()).toEqual([false, false]);
 });
+
+test("a drain does not take a job's last copy because its node is silent", async () => {
+  cluster = await BeatingCluster.start({ nodes: [A, B] });
+  const copies = await cluster.run(jobOf("j", { Count: 2, Constraints: [{ Operand: "distinct_hosts" }] }));
+  for (const id of [B, A]) {
+    await cluster.server.ask("PUT", `/v1/node/${id}/drain`, { DrainSpec: { Deadline: 0 } });
+    await cluster.pass(2);
+  }
+  cluster.cutOff(A);
+  await cluster.secondsUntil(A, "silent");
+  await cluster.pass(2);
+  expect(cluster.live("j").map(({ ID }) => ID)).toEqual([copies.find(({ NodeID }) => NodeID === A).ID]);
+});
