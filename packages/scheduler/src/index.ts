@@ -1,6 +1,5 @@
 export { SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
 export {
-  areInterchangeable,
   availability,
   DisruptionBudget,
   isKnownToServe,
@@ -50,7 +49,6 @@ export { displacedCopies, hasSlot } from "./reconciliation/displaced-copies.js";
 export { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";
 export { diskHolders } from "./reconciliation/disk-holders.js";
 export { awaitsDownNode, DISK_WAIT_MS } from "./reconciliation/disk-wait.js";
-export { needsReplacement } from "./reconciliation/task-changes.js";
 export { findRegrouping } from "./reconciliation/regrouping.js";
 export { isNodePin } from "./nodes/volumes.js";
 export { obstacleToMove, type VolumeMove } from "./volume-move.js";

@@ -35,9 +35,11 @@ unlessMissing(missingForSite).describe("a machine without its agent, with the se
   describe("keeps a service's only copy in use until its slow replacement is healthy", () => {
     let before: string;
     let file;
-    const release = async () => {
-      await site.cluster.desk.write("/root/site/compose.yaml", JSON.stringify(file));
-      await site.cluster.desk.type("steppe job run site/compose.yaml 2>&1");
+    const release = async (via = site.cluster.servers[0]) => {
+      const { cluster } = site;
+      await cluster.desk.write("/root/site/compose.yaml", JSON.stringify(file));
+      const address = `https://${cluster.addresses(via).private}:4646`;
+      await cluster.desk.type(`steppe job run -address ${address} site/compose.yaml 2>&1`);
     };
 
     beforeAll(async () => {
@@ -84,7 +86,7 @@ unlessMissing(missingForSite).describe("a machine without its agent, with the se
         expect(await isReplaced()).toBe(false);
       } else if (event === "it is released") {
         file.services[service].environment = { RELEASE: "2" };
-        await release();
+        await release(via);
       }
       await until(isReplaced, "the replacement");
       expect(await failuresSince(sinceMs)).toEqual([]);

@@ -17,7 +17,7 @@ import { hasSlot } from "./displaced-copies.js";
 import { byName, CopyNames, newestByName, splitByCount } from "./names.js";
 import { resolveReconnects } from "./reconnects.js";
 import { chooseStandIns, outdatedCopies, spareCopies } from "./stand-ins.js";
-import { isReleased, separateSucceeded, succeeds } from "./start-first.js";
+import { isReleased, separateSucceeded, succeeds, updatedHandovers } from "./start-first.js";
 import { StopReason } from "./stop-reasons.js";
 import { needsReplacement } from "./task-changes.js";
 import { PLACEMENTS_PER_BATCH } from "../placement-batches.js";
@@ -203,6 +203,8 @@ export function* reconcileGroup(
     const name = (taken?.has(previous.Name) ? undefined : names.inherited(previous)) ?? names.next();
     changes.placements.push({ name, previous, cause: "update" });
   }
+  for (const alloc of updatedHandovers(group, succeeded, due))
+    changes.stops.push({ alloc, reason: StopReason.migrating });
   changes.skipped = outdated.skipped.length;
   changes.waiting = outdated.destructive.length - due.length + (waits ? outdated.inPlace.length : 0);
   if (!waits) for (const each of outdated.inPlace) changes.inPlace.push(each);

@@ -24,6 +24,16 @@ export function isReleased(old: Allocation, group: TaskGroup, wantedNames: Reado
   return isCanary(old) ? nameIndex(old) >= group.Count : !wantedNames.has(old.Name);
 }
 
+/** A returned copy waits for its replacement also without `start_first`. It must not outlast that one's update. */
+export const updatedHandovers = (
+  group: TaskGroup,
+  succeeded: readonly Allocation[],
+  due: readonly Allocation[],
+): Allocation[] =>
+  group.Migrate?.StartFirst
+    ? []
+    : succeeded.filter((old) => old.DesiredTransition?.StartFirst && due.some((one) => succeeds(one, old)));
+
 /**
  * The allocations of a job that only wait for their replacements, so that a quota does not count them as well.
  * `placedNames` are the names of the replacements that are not among `allocs` yet.

@@ -114,6 +114,14 @@ describe("a lost copy whose machine may still run", () => {
     expect(rowOf(copy).DesiredTransition.Migrate).toBe(false);
   });
 
+  test("stops with its replacement for a release without canaries after the return", async () => {
+    const { copy } = await returnEarly();
+    await cluster.report(copy, "running", HEALTHY);
+    await cluster.pass(2);
+    await cluster.register(webJob(RELEASE));
+    expect(cluster.live("web").map(({ Job }) => Job.Version)).toEqual([1]);
+  });
+
   test("does not displace a starting replacement after a reboot", async () => {
     const { copy, replacement } = await returnEarly();
     await cluster.report(copy, "pending", withHealth("unhealthy"));
