@@ -71,6 +71,12 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
     expect((await run({ ...script, hasLateExits: true })).story.join("\n")).toMatch(/on n\d crashes/);
   });
 
+  test("with agents that return before the replacements of their copies are healthy", async () => {
+    const steps = Array.from({ length: 24 }, (_, at) => ({ name: "restartAgent", number: at + 1, atMs: at * 1300 }));
+    const script = { ...scriptOf(1, { jobs: ["web"], servers: 1, seconds: 32 }), steps, logVersion: LOG_VERSION };
+    expect((await run(script)).story.join("\n")).toContain("is away until a replacement runs");
+  });
+
   test("with a drain just as a node returns", async () => {
     expect((await run(scriptOf(84))).commands).toContain("nodeDrain");
   });

@@ -19,6 +19,8 @@ export interface FirstStart {
   readonly lastWriter: string | undefined;
   /** The texts of its task events. Undefined if its agent has died during the start. */
   readonly events: readonly string[] | undefined;
+  /** Whether a returning node runs this earlier allocation on until its replacement is healthy. */
+  readonly isHandedOver: (allocationId: string) => boolean;
 }
 
 export class DataModel {
@@ -92,9 +94,10 @@ export class DataModel {
     return { rule: "a copy stays with its sticky volume", text };
   }
 
-  #secondCopy(rules: JobRules, { copy }: FirstStart, earlier: readonly Copy[]): Problem | undefined {
+  #secondCopy(rules: JobRules, { copy, isHandedOver }: FirstStart, earlier: readonly Copy[]): Problem | undefined {
     if (rules.startFirst || (rules.canary > 0 && rules.type === "service")) return undefined;
-    const other = earlier.find((one) => isRunning(one) && one.nodeID === copy.nodeID);
+    const mayOverlap = (one: Copy): boolean => !rules.disk && !rules.volume && isHandedOver(one.allocationId);
+    const other = earlier.find((one) => isRunning(one) && one.nodeID === copy.nodeID && !mayOverlap(one));
     if (!other || this.#hasEndedSince(rules, other)) return undefined;
     return { rule: "a copy runs once on a node", text: `${describeCopy(copy)} starts beside ${describeCopy(other)}` };
   }

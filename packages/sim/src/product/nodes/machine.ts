@@ -1,7 +1,7 @@
 import { type ClusterNetworkState, type StoredAllocation, targetsOf, type WantedSetup } from "@steppe/client";
 import type { TaskConfig } from "@steppe/drivers";
 import type { Random } from "@steppe/shared";
-import type { CSIVolumeUse } from "@steppe/structs";
+import { type CSIVolumeUse, rangeContains } from "@steppe/structs";
 
 import { SimulatedProcess } from "../../process.js";
 import type { World } from "../../world.js";
@@ -13,6 +13,12 @@ import { SimulatedWatchdog } from "./watchdog.js";
 
 const CRASH_AFTER_MS = 400;
 const SIGKILL = 9;
+
+/** Probes are not simulated, so a machine sends calls only to its own lost copies. */
+const deadTargetsOf = ({ layout }: WantedSetup): string[] =>
+  [...layout.groups.values()]
+    .flat()
+    .flatMap(({ LostTargets = [] }) => LostTargets.filter((address) => !rangeContains(layout.subnet, address)));
 
 export interface AppliedNetwork extends WantedSetup {
   readonly targets: ReadonlyMap<string, readonly string[]>;
@@ -104,7 +110,7 @@ export class Machine implements Kernel {
   }
 
   setUpClusterNetwork(wanted: WantedSetup, writer: Machine["networkWriter"]): void {
-    const [before, after] = [this.clusterNetwork, { ...wanted, targets: targetsOf(wanted) }];
+    const [before, after] = [this.clusterNetwork, { ...wanted, targets: targetsOf(wanted, deadTargetsOf(wanted)) }];
     if (before && this.networkWriter === "standby" && writer === "agent") this.takeover = { before, after };
     this.networkWriter = writer;
     this.clusterNetwork = after;

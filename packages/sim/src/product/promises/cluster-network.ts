@@ -1,5 +1,7 @@
+import { isDeepStrictEqual } from "node:util";
+
 import type { Change, ReadView } from "@steppe/state";
-import { clusterNetworkOf, type GroupEntry, NETWORK_KEYS } from "@steppe/structs";
+import { clusterNetworkOf, type GroupEntry, NETWORK_KEYS, rangeContains } from "@steppe/structs";
 
 import type { Problem } from "../model/observations.js";
 import { type Application, MAIN_TASK } from "../nodes/application.js";
@@ -37,7 +39,9 @@ export class StandbyPromises {
       const { name, takeover, clusterNetwork } = machine;
       machine.takeover = undefined;
       if (!isPrompt) continue;
-      if (takeover && !outdatedGroup(view, takeover.before) && outdatedGroup(view, takeover.after))
+      // With the same entries, the two differ only in the local copies that the servers have not listed yet.
+      const differs = takeover && !isDeepStrictEqual(takeover.before.layout.groups, takeover.after.layout.groups);
+      if (differs && !outdatedGroup(view, takeover.before) && outdatedGroup(view, takeover.after))
         return { rule, text: `the agent of ${name} has set up older names than its standby` };
       const standby = nodes.standbyOn(machine);
       if (standby?.cutOffs !== machine.cutOffs || machine.isCutOff || !clusterNetwork) continue;
@@ -51,10 +55,15 @@ export class StandbyPromises {
   }
 }
 
-function outdatedGroup(view: ReadView, { members, targets }: AppliedNetwork): GroupEntry | undefined {
+function outdatedGroup(view: ReadView, { layout, members, targets }: AppliedNetwork): GroupEntry | undefined {
+  const isOutdated = ({ Assigned, Targets, LostTargets = [] }: GroupEntry): boolean => {
+    const lost = LostTargets.filter((address) => rangeContains(layout.subnet, address));
+    const wanted = lost.length > 0 ? lost : Targets;
+    return wanted.length > 0 && targets.get(Assigned)?.join() !== wanted.join();
+  };
   return members
     .flatMap(({ namespace }) => view.withPrefix("clusterNetwork", NETWORK_KEYS.groups(namespace)) as GroupEntry[])
-    .find(({ Assigned, Targets }) => Targets.length > 0 && targets.get(Assigned)?.join() !== Targets.join());
+    .find(isOutdated);
 }
 
 /** What the nodes' kernels must have once the faults have ended. */

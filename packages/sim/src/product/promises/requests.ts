@@ -64,6 +64,10 @@ export class RequestPromises {
       decidedMs: runner ? createdMs - 1 : 0,
       lastWriter: machine.disks.get(copy.allocationId),
       events: runner?.tasks.get(MAIN_TASK)?.state.Events?.map(({ DisplayMessage }) => DisplayMessage),
+      isHandedOver: (id) => {
+        const { DesiredTransition: marks, AllocStates } = this.#state.view.get("allocations", id) ?? {};
+        return marks?.StartFirst !== undefined && AllocStates?.at(-2)?.Value === "unknown";
+      },
     });
   }
 

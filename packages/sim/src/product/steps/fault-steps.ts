@@ -150,6 +150,22 @@ function strand(scenario: Scenario, machine: Machine, random: Random): void {
     });
 }
 
+const RETURN_POLLS = 150;
+
+/** The agent is away until the replacement of one of its copies runs, and so returns before that is healthy. */
+async function returnAtReplacement(scenario: Scenario, machine: Machine): Promise<void> {
+  const { nodes, story } = scenario.parts;
+  story.tell(`the agent of ${machine.name} is away until a replacement runs`);
+  nodes.killAgent(machine);
+  const isReplaced = (): boolean =>
+    scenario.view
+      .byIndex("allocations", "byNode", machine.settings.id)
+      .filter(({ ClientStatus }) => ClientStatus === "lost")
+      .some(({ NextAllocation = "" }) => scenario.view.get("allocations", NextAllocation)?.ClientStatus === "running");
+  for (let polls = 0; polls < RETURN_POLLS && !isReplaced(); polls++) await scenario.sleep(100);
+  nodes.startAgent(machine);
+}
+
 /** The node reports that its disk is nearly full, or that it has room again. */
 export function setDiskLow({ parts: { nodes } }: Scenario, machine: Machine, isLow: boolean): void {
   if (machine.settings.isDiskLow === isLow) return;
@@ -220,6 +236,7 @@ const NODE_FAULTS: Readonly<Record<string, Step>> = {
   restartAgent: onMachine((scenario, machine, random) => {
     const { nodes, story } = scenario.parts;
     const downSeconds = chance(random, 0.7) ? 1 : seconds(random, 15);
+    if (downSeconds > 1 && chance(random, 0.5)) return inBackground(returnAtReplacement(scenario, machine));
     story.tell(`the agent of ${machine.name} is away for ${downSeconds} s`);
     nodes.killAgent(machine);
     scenario.later(downSeconds, () => nodes.startAgent(machine));
