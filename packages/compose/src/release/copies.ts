@@ -46,6 +46,12 @@ export const copiesOf = ({ allocations }: ObservedJob, group: string): AllocList
 export const isAway = (main: ObservedJob, group: string): boolean =>
   copiesOf(main, group).some(({ ClientStatus }) => ClientStatus === "unknown");
 
+/** Whether the group is only on such nodes. A copy that was told to stop counts, because its successor waits for it. */
+export function isStranded(main: ObservedJob, group: string): boolean {
+  const isUnknown = (each: AllocListStub): boolean => each.TaskGroup === group && each.ClientStatus === "unknown";
+  return main.allocations.some(isUnknown) && copiesOf(main, group).every(isUnknown);
+}
+
 /** Whether fewer copies of the current version's group run than it should have. */
 export const lacksCopies = (main: ObservedJob, group: string): boolean =>
   copiesOf(main, group).filter((each) => !isDown(each)).length < (findGroup(main.versions[0], group)?.Count ?? 0);

@@ -78,7 +78,12 @@ export function lastWorking(main: ObservedJob, newest: Job, group: TaskGroup, is
 }
 
 /** The version that the group can safely have instead of that of `newest`, which is that one if there is no other. */
-function fallbackOf(watch: Watch, newest: Job, group: TaskGroup, isGivenUp: boolean): TaskGroup {
+export function fallbackOf(
+  watch: Pick<Watch, "main" | "release">,
+  newest: Job,
+  group: TaskGroup,
+  isGivenUp: boolean,
+): TaskGroup {
   const { main } = watch;
   const working = lastWorking(main, newest, group, isGivenUp);
   if (working === undefined) return group;

@@ -9,7 +9,7 @@ import { awaitEarlierRuns, runOnce } from "./one-shots.js";
 import { givePasswords, warnOfRejectedPasswords } from "./password-release.js";
 import { announceRemovals, checkFile, checkJobs, checkWithServers, removedJobs } from "./refusals.js";
 import { registerSchedule } from "./schedules.js";
-import { announceSkippedDependencies, withOtherServices } from "./selection.js";
+import { announceSkippedDependencies, announceStrandedChanges, withOtherServices } from "./selection.js";
 import { Situation, type Stage } from "./situation.js";
 import { prepareStorage } from "./storage.js";
 import { unreleasedLine } from "./unreleased.js";
@@ -31,7 +31,7 @@ const purgeRemovedJobs: Stage = (situation) => {
 function stagesOf({ translation, options }: Wanted): Stage[] {
   const { main, oneShots, schedules } = translation;
   const passwords = [releasePasswords, ...wholeOf(translation).schedules.map(givePasswords)];
-  const notices = [announceRemovals, announceSkippedDependencies, warnOfRejectedPasswords];
+  const notices = [announceRemovals, announceStrandedChanges, announceSkippedDependencies, warnOfRejectedPasswords];
   const first =
     options.rollbackTo === undefined
       ? [checkFile, checkWithServers, ...notices, prepareStorage]

@@ -1,12 +1,13 @@
 // `steppe compose up SERVICE`: the release of a file in which every other service is what runs now.
-import { type Job, type TaskGroup, writtenPlaces } from "@steppe/structs";
+import { findGroup, type Job, type TaskGroup, writtenPlaces } from "@steppe/structs";
 
 import type { Project } from "../model/project.js";
 import { taskNameOf } from "../translation/context.js";
 import { NO_TRAITS, type Traits } from "../translation/traits.js";
 import type { NamedGroup, ProjectJob, Storage, Translation } from "../translation/translate.js";
-import { areFailing, copiesOf, lacksCopies } from "./copies.js";
-import { combine, groupsOf, named, namesOf, nodeOf, volumesOf, withSharedVolumes } from "./groups.js";
+import { areFailing, copiesOf, isStranded, lacksCopies } from "./copies.js";
+import { combine, groupsOf, hasSameTasks, named, namesOf, nodeOf, volumesOf, withSharedVolumes } from "./groups.js";
+import { fallbackOf } from "./history.js";
 import type { Observed, ObservedJob, Wanted } from "./model.js";
 import { releaseOf } from "./releases.js";
 import type { Stage } from "./situation.js";
@@ -63,6 +64,7 @@ export function withOtherServices(wanted: Wanted, observed: Observed): Wanted {
   const own = main ? groupsOf(main.job) : [];
   const others = (current?.TaskGroups ?? [])
     .filter(({ Name }) => !named(own, Name))
+    .map((group) => (job ? withoutStrandedChange(job, group) : group))
     .map((group) => ({
       ...group,
       Count: current?.Stop ? 0 : group.Count,
@@ -90,7 +92,19 @@ export function withOtherServices(wanted: Wanted, observed: Observed): Wanted {
   };
   // Without storage of its own, a selection has not looked for the project's node.
   const nodeID = storage.services.length > 0 ? undefined : (others.map(nodeOf).find(Boolean) ?? observed.state.node);
-  return { ...wanted, nodeID: nodeID ?? wanted.nodeID, translation: completed };
+  const stranded = namesOf(others).filter((name) => job && isStranded(job, name));
+  return { ...wanted, nodeID: nodeID ?? wanted.nodeID, translation: completed, stranded };
+}
+
+/**
+ * A change that waits for the group's node is taken back where that is safe, as the revert of its own release would.
+ * Otherwise it would start on the node's return, when no release judges it any more.
+ */
+function withoutStrandedChange(main: ObservedJob, group: TaskGroup): TaskGroup {
+  const [current] = main.versions;
+  if (!current?.ComposeRelease || current.Stop || !isStranded(main, group.Name)) return group;
+  const earlier = fallbackOf({ main, release: current.ComposeRelease }, current, group, false);
+  return earlier.Name === group.Name && !hasSameTasks(earlier, group) ? earlier : group;
 }
 
 const isDown = (job: ObservedJob, name: string): boolean =>
@@ -103,6 +117,13 @@ function withoutDependencies(group: TaskGroup, names: readonly string[]): TaskGr
     ? group
     : { ...group, DependsOn: kept.length > 0 ? kept : null };
 }
+
+export const announceStrandedChanges: Stage = (situation) => {
+  for (const group of situation.groups.filter(({ Name }) => situation.wanted.stranded?.includes(Name)))
+    if (!hasSameTasks(group, findGroup(situation.running, group.Name) ?? group))
+      situation.say("line", `The unfinished change of ${group.Name} is taken back, because its node does not respond`);
+  return undefined;
+};
 
 export const announceSkippedDependencies: Stage = (situation) => {
   const file = situation.wanted.translation.whole?.main;

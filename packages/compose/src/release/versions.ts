@@ -196,7 +196,7 @@ const needsNewVersion = ({ main, running }: Situation): boolean =>
 
 function begin(situation: Situation, { released, reason, passwords }: Goal): Step | undefined {
   const { own, main, running } = situation;
-  own.released = namesOf(released);
+  own.released = namesOf(released).filter((name) => !situation.wanted.stranded?.includes(name));
   const hasFailed = needsNewVersion(situation);
   // An earlier run has registered them. A version that holds the others would undo what that run has released since.
   if (reason && running && !hasFailed && released.every((one) => isSameGroup(one, findGroup(running, one.Name)))) {

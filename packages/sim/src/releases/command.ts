@@ -14,6 +14,7 @@ import {
   planRollback,
   type ProjectState,
   type Response,
+  selectServices,
   type Step,
   type TriedPassword,
   type Variable,
@@ -114,7 +115,8 @@ export class ReleaseCommand {
     const nodeID = file.hasOldNode ? (volumes.find(({ NodeID }) => NodeID !== own)?.NodeID ?? own) : own;
     const ids = new Map(volumes.filter(({ NodeID }) => NodeID === nodeID).map(({ Name, ID }) => [Name, ID]));
     const target = { namespace: "default", key: "key", nodeID, volumes: ids, allowsUnlimitedMemory: true };
-    return { ...target, translation: translateFile(file, target, this.pullSeconds) };
+    const whole = translateFile(file, target, this.pullSeconds);
+    return { ...target, translation: file.only ? selectServices(whole, file.only) : whole };
   }
 
   async #observe(volumes: readonly Volume[]): Promise<Observed> {

@@ -30,6 +30,8 @@ export interface ProjectFile {
   readonly password?: string | undefined;
   /** A migration or a launch that takes this long, in place of two seconds. It is no part of the job's revision. */
   readonly slowWork?: { readonly name: string; readonly seconds: number };
+  /** The services that the command names, with `-no-deps`. */
+  readonly only?: readonly string[];
   /** Whether the command gets a `-node` that has an older copy of the volumes. */
   readonly hasOldNode?: boolean;
 }

@@ -1,0 +1,34 @@
+import { expect, test } from "@jest/globals";
+
+import { Killed } from "../src/releases/command.js";
+import { CHANGES, FIRST_FILE } from "../src/releases/project-file.js";
+import { withTeam } from "./release-team.js";
+
+test.each([
+  ["after its node counted as down", true, "1"],
+  ["just before that, so that its new copy may have started", false, "2"],
+])("a release of web alone is not reverted for a change of db that was interrupted %s", (_name, waits, dbRelease) =>
+  withTeam(async ({ site, command }) => {
+    const releasesOf = (name: string) => [
+      ...new Set(site.processes.filter((each) => each.group === name && each.isServing).map(({ env }) => env.RELEASE)),
+    ];
+    const isAway = () => [...site.view.scan("allocations")].some(({ ClientStatus }) => ClientStatus === "unknown");
+    expect(await command.run(FIRST_FILE, () => undefined)).toBe(0);
+    site.nodes.killAgent(site.storageMachine);
+    if (waits) await site.until(isAway, 60_000);
+    const interrupted = await command.run(CHANGES.database(FIRST_FILE, 0), ({ kind }, isAfter) => {
+      if (kind === "register" && isAfter) throw new Killed();
+    });
+    expect(interrupted).toBe("killed");
+    await site.until(isAway, 60_000);
+
+    const file = { ...CHANGES.application(FIRST_FILE, 0), only: ["web"] };
+    expect(await command.run(file, () => undefined)).toBe(0);
+    await site.sleep(120_000);
+    expect(releasesOf("web")).toContain("2");
+
+    site.nodes.startAgent(site.storageMachine);
+    await site.sleep(120_000);
+    expect([releasesOf("web"), releasesOf("db")]).toEqual([["2"], [dbRelease]]);
+  }),
+);
