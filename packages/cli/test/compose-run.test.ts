@@ -53,6 +53,43 @@ test("a command whose connection breaks without a close frame says what can have
   expect(shown.err).toMatch(/the connection has broken .*the node's agent.*has stopped.* The command is stopped/);
 });
 
+const batch = (ID: string, fields = {}, group = {}) => ({
+  ...MAIN,
+  ID,
+  Type: "batch",
+  Status: "dead",
+  TaskGroups: [{ ...MAIN.TaskGroups[0], ...group }],
+  ...fields,
+});
+const MIGRATION = batch("shop-web", {}, { Disconnect: { Replace: false } });
+const SCHEDULE = batch("shop-web-schedule", { Periodic: { Enabled: true }, Status: "running" });
+const COMMAND = batch("shop~run-1", { Meta: { ...MAIN.Meta, compose_one_off: "web" }, Status: "running" });
+
+test.each([
+  ["its migration", [{ ...MIGRATION, Status: "running" }], true],
+  ["its launch", [SCHEDULE, batch("launch", { ParentID: SCHEDULE.ID, Status: "pending" })], true],
+  ["another command of a migration", [MIGRATION, COMMAND], true],
+  ["a finished launch", [SCHEDULE, batch("launch", { ParentID: SCHEDULE.ID })], false],
+  ["another command of a service that keeps running", [MAIN, COMMAND], false],
+])("whether a command is refused beside %s", async (_name, rows, isRefused) => {
+  let isRegistered = false;
+  const shown = await answeredCall(
+    ({ method, url = "", socket }, response) => {
+      const path = url.replace(/\?.*/, "");
+      if (path.endsWith("/exec")) return void socket.destroy();
+      isRegistered ||= method !== "GET" && path === "/v1/jobs";
+      const ended = { ...COPY, ClientStatus: "complete" };
+      const known = { "/v1/jobs": rows, [`/v1/job/${rows[0].ID}`]: rows[0], "/v1/allocation/copy": ended };
+      response.setHeader("Content-Type", "application/json");
+      response.end(`${JSON.stringify(path.endsWith("/allocations") ? [COPY] : (known[path] ?? []))}\n`);
+    },
+    ["compose", "run", "-p", "shop"],
+    200,
+    ["web", "sh"],
+  );
+  expect([isRegistered, shown.err.includes(`"${rows.at(-1).ID}" has not ended`)]).toEqual([!isRefused, isRefused]);
+});
+
 /** Accepts a WebSocket, by RFC 6455. */
 function handshakeFor(key: string): string {
   const accept = createHash("sha1").update(`${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`).digest("base64");

@@ -34,6 +34,7 @@ export { nextStep, rehearse, unreleasedAfter } from "./release/next-step.js";
 export {
   ONE_OFF_META,
   oneOffJob,
+  runsAlone,
   oneOffPrefix,
   type OneOffRequest,
   type OneOffSource,

@@ -104,7 +104,7 @@ export interface Observed {
   /** The jobs whose IDs could be those of the project. */
   readonly nearJobs: readonly (Pick<JobListStub, "ID" | "Meta"> &
     Partial<Pick<JobListStub, "ParentID" | "Periodic" | "Status" | "Stop">>)[];
-  /** By ID: the main job and the file's batch jobs, if they exist. */
+  /** By ID: the main job, the file's batch jobs, those that it no longer has, and the one-off commands. */
   readonly jobs: ReadonlyMap<string, ObservedJob>;
 }
 

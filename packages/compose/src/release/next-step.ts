@@ -3,26 +3,38 @@
 import { watchedPartMs } from "@steppe/shared";
 import { canonicalizeJob, decodeJob } from "@steppe/structs";
 
-import { wholeOf } from "../translation/translate.js";
+import { type ProjectJob, wholeOf } from "../translation/translate.js";
 import type { Decision, DryRun, JobToRegister, Memory, Note, Observed, Response, Step, Wanted } from "./model.js";
 import { awaitEarlierRuns, runOnce } from "./one-shots.js";
 import { givePasswords, warnOfRejectedPasswords } from "./password-release.js";
 import { announceRemovals, checkFile, checkJobs, checkWithServers, removedJobs } from "./refusals.js";
-import { registerSchedule } from "./schedules.js";
+import { outdatedSchedules, registerSchedule } from "./schedules.js";
 import { announceSkippedDependencies, announceStrandedChanges, withOtherServices } from "./selection.js";
 import { Situation, type Stage } from "./situation.js";
 import { prepareStorage } from "./storage.js";
 import { unreleasedLine } from "./unreleased.js";
 import { handOverDomains, releaseAll, releaseNeeds, releasePasswords, shareVolumes } from "./versions.js";
 
-const purgeRemovedJobs: Stage = (situation) => {
-  const { nearJobs } = situation.observed;
+function purgeNext({ observed: { nearJobs } }: Situation, ids: readonly string[]): Step | undefined {
   const isRunning = (id: string): boolean =>
     nearJobs.some(({ ParentID, Status }) => ParentID === id && Status !== "dead");
+  const jobID = ids.find((id) => !isRunning(id) || !nearJobs.find(({ ID }) => ID === id)?.Stop);
+  if (jobID === undefined) return undefined;
+  return { kind: "purge", jobID, onlyStops: isRunning(jobID), summary: `Remove the job "${jobID}"` };
+}
+
+/** A new schedule may be a removed one's new name, so the two are never active together. */
+const purgeRenamedSchedules: Stage = (situation) => {
+  const isNew = ({ job }: ProjectJob): boolean => situation.job(job.ID).versions[0]?.Stop !== false;
+  if (!outdatedSchedules(situation).some(isNew)) return undefined;
+  const isSchedule = (id: string): boolean => situation.observed.nearJobs.some((job) => job.ID === id && job.Periodic);
+  return purgeNext(situation, removedJobs(situation).filter(isSchedule));
+};
+
+const purgeRemovedJobs: Stage = (situation) => {
   const removed = removedJobs(situation);
-  const jobID = removed.find((id) => !isRunning(id) || !nearJobs.find(({ ID }) => ID === id)?.Stop);
-  if (jobID !== undefined)
-    return { kind: "purge", jobID, onlyStops: isRunning(jobID), summary: `Remove the job "${jobID}"` };
+  const step = purgeNext(situation, removed);
+  if (step) return step;
   for (const id of removed)
     situation.say("line", `"${id}" is stopped, and its last launch goes on. A later release deletes it`);
   return undefined;
@@ -47,6 +59,7 @@ function stagesOf({ translation, options }: Wanted): Stage[] {
     handOverDomains,
     releaseAll,
     ...later.map((oneShot) => runOnce(oneShot, !options.detaches || oneShot !== later.at(-1))),
+    purgeRenamedSchedules,
     ...schedules.map(registerSchedule),
     purgeRemovedJobs,
   ];

@@ -4,6 +4,7 @@ import {
   CLUSTER_MODE,
   COMMAND_SECRET,
   hardMemoryLimitMB,
+  isExclusiveRun,
   type Job,
   jobValuesPrefix,
   ONE_OFF_META,
@@ -16,7 +17,7 @@ import {
 
 import { DEMANDED_LIMIT_MB } from "../translation/container.js";
 import { overlaps } from "../translation/databases.js";
-import type { NamedGroup, ProjectJob } from "../translation/translate.js";
+import { type NamedGroup, type ProjectJob, WITHOUT_SECOND_COPY } from "../translation/translate.js";
 import { Values, type Variable } from "../translation/values.js";
 import { volumesOf } from "./groups.js";
 import { registeredPlaces } from "./storage-places.js";
@@ -47,7 +48,7 @@ export interface OneOffRequest {
 }
 
 export interface OneOffSource {
-  readonly jobID: string;
+  readonly job: Job;
   readonly group: TaskGroup;
   readonly task: Task;
   /** False for a service that only the file has. */
@@ -66,11 +67,15 @@ export interface OneOff extends ProjectJob {
   readonly typed: Variable | undefined;
 }
 
+/** Whether the service is a migration or a schedule. A command of it may do the same work, whatever its words. */
+export const runsAlone = ({ job, group }: Pick<OneOffSource, "job" | "group">): boolean =>
+  Boolean(job.Periodic) || isExclusiveRun({ Job: job, TaskGroup: group.Name });
+
 export function oneOffJob(request: OneOffRequest, source: OneOffSource): OneOff {
   const { project, nonce } = request;
   const ID = `${oneOffPrefix(project)}${nonce.slice(0, 6)}`;
   // A job can read only its own variables, so it gets copies.
-  const moved = (text: string): string => text.replaceAll(jobValuesPrefix(source.jobID), jobValuesPrefix(ID));
+  const moved = (text: string): string => text.replaceAll(jobValuesPrefix(source.job.ID), jobValuesPrefix(ID));
   const readOnly = readOnlyPlaces(request, source);
   const values = new Values(ID, "command", nonce, COMMAND_SECRET);
   const task = withCommand(JSON.parse(moved(JSON.stringify(source.task))) as Task, request, values);
@@ -86,6 +91,7 @@ export function oneOffJob(request: OneOffRequest, source: OneOffSource): OneOff 
     Volumes: Object.fromEntries(volumes.map((volume) => [volume.Source, volume])),
     RestartPolicy: { Attempts: 0, Mode: "fail" },
     ReschedulePolicy: { Attempts: 0, Unlimited: false },
+    ...(runsAlone(source) && { Disconnect: WITHOUT_SECOND_COPY }),
     Tasks: [{ ...withReadOnly(task, readOnly), RestartPolicy: null, Services: null, PreStop: null }],
   };
   const Meta = {

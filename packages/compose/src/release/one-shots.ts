@@ -5,11 +5,13 @@ import {
   hasSucceeded,
   isExclusiveRun,
   type Job,
+  ONE_OFF_META,
   RESOURCE_WAIT_EVENT,
   runOutcome,
   UNKNOWN_OUTCOME_EVENT,
 } from "@steppe/structs";
 
+import { taskNameOf } from "../translation/context.js";
 import { REVISION_META } from "../translation/revision.js";
 import { type OneShot, wholeOf } from "../translation/translate.js";
 import { statesOf } from "./copies.js";
@@ -28,6 +30,11 @@ interface LastRun {
   readonly status: "complete" | "running" | "due";
   readonly job: Job | undefined;
   readonly allocations: readonly AllocListStub[];
+}
+
+interface ServiceJob {
+  readonly service: string;
+  readonly ID: string;
 }
 
 const isRunning = ({ ClientStatus }: AllocListStub): boolean => ClientStatus === "running";
@@ -52,14 +59,21 @@ function nextAttempt({ job }: OneShot, last: LastRun): JobToRegister {
 }
 
 /** The migrations that the file no longer has. One that it has may be their new name. */
-function removedMigrations({ wanted, observed }: Situation): { service: string; ID: string }[] {
+function removedMigrations({ wanted, observed }: Situation): ServiceJob[] {
   const named = wholeOf(wanted.translation).oneShots.map(({ job }) => job.ID);
   return [...observed.jobs].flatMap(([ID, { versions }]) => {
     const [job] = versions;
     const service = job?.TaskGroups[0]?.Name ?? "";
-    return job && !named.includes(ID) && isExclusiveRun({ Job: job, TaskGroup: service }) ? { service, ID } : [];
+    if (!job || named.includes(ID) || job.Meta?.[ONE_OFF_META]) return [];
+    return isExclusiveRun({ Job: job, TaskGroup: service }) ? { service, ID } : [];
   });
 }
+
+/** The jobs of `steppe compose run` for a migration. */
+const commandsOf = ({ observed }: Situation, { service }: ServiceJob): ServiceJob[] =>
+  [...observed.jobs].flatMap(([ID, { versions }]) =>
+    versions[0]?.Meta?.[ONE_OFF_META] === taskNameOf(service) ? { service, ID } : [],
+  );
 
 /** A new version, or a new version of its database, would stop a migration in the middle. */
 export const awaitEarlierRuns: Stage = (situation) => {
@@ -67,7 +81,8 @@ export const awaitEarlierRuns: Stage = (situation) => {
     .filter((oneShot) => oneShot.mustComplete && lastRunOf(situation, oneShot).status === "due")
     .map(({ service, job: { ID } }) => ({ service, ID }));
   if (due.length === 0) return undefined;
-  for (const { service, ID } of [...due, ...removedMigrations(situation)]) {
+  const migrations = [...due, ...removedMigrations(situation)];
+  for (const { service, ID } of migrations.flatMap((each) => [each, ...commandsOf(situation, each)])) {
     const absence = followAbsence(situation, service, ID);
     if (absence) return absence;
     if (!situation.job(ID).allocations.some(isRunning)) continue;
@@ -137,7 +152,7 @@ function followRun(situation: Situation, oneShot: OneShot, { status, allocations
   if (status === "complete") return void situation.say("heading", `${service} is complete`);
   if (allocations.some(isRunning)) situation.showProgress(ID, `${service}: running`);
   for (const allocation of allocations) situation.show("events", allocation);
-  // The run of a purged job may still be stopping.
+  // The run of a purged job may still be stopping, or a one-off command may have begun meanwhile.
   const event = allocations.flatMap(statesOf).at(-1)?.Events?.at(-1);
   if (event?.Type === RESOURCE_WAIT_EVENT) situation.showProgress(ID, `${service}: ${event.DisplayMessage}`);
   if (status === "due") {

@@ -1,6 +1,14 @@
 // Turns an earlier version of the main job into what a release wants, so that `nextStep` rolls it out, judges it and
 // reverts it like any other. It has no migration, and takes no service back on data that a newer image has written.
-import { deepEqual, findGroup, hasSucceeded, type Job, type TaskGroup, writtenPlaces } from "@steppe/structs";
+import {
+  deepEqual,
+  findGroup,
+  hasSucceeded,
+  type Job,
+  ONE_OFF_META,
+  type TaskGroup,
+  writtenPlaces,
+} from "@steppe/structs";
 
 import { REVISION_META } from "../translation/revision.js";
 import { NO_TRAITS } from "../translation/traits.js";
@@ -129,7 +137,7 @@ function storageNodeOf(group: TaskGroup): string | undefined {
 function laterMigration({ jobs }: Known, current: Job): string | undefined {
   const images = current.TaskGroups.flatMap(imageSettingsOf);
   return [...jobs.values()].find(({ versions: [job], allocations }) => {
-    if (!job || job.Periodic || job.JobModifyIndex <= current.JobModifyIndex) return false;
+    if (!job || job.Periodic || job.Meta?.[ONE_OFF_META] || job.JobModifyIndex <= current.JobModifyIndex) return false;
     const isNewer = job.TaskGroups.flatMap(imageSettingsOf).some((each) => !images.includes(each));
     return isNewer && !allocations.some((each) => each.JobVersion === job.Version && hasSucceeded(each));
   })?.versions[0]?.ID;

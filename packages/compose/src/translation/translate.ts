@@ -22,7 +22,7 @@ const JOB_ID_MAX = 63;
  * Makes a migration an exclusive run: see `isExclusiveRun`. `stop_on_client_after` was rejected, because a long restart
  * of an agent, or a loss of the quorum, would kill a migration in the middle.
  */
-const WITHOUT_SECOND_COPY = { Replace: false };
+export const WITHOUT_SECOND_COPY = { Replace: false };
 
 export type NamedGroup = GroupInput & { Name: string };
 

@@ -1,9 +1,11 @@
 import { expect, test } from "@jest/globals";
 
+import { rehearse } from "../../src/index.js";
 import { awaitEarlierRuns, runOnce } from "../../src/release/one-shots.js";
 import { Situation } from "../../src/release/situation.js";
 import { PLACEMENT_PATIENCE_MS } from "../../src/release/watch.js";
 import { REVISION_META } from "../../src/translation/revision.js";
+import { clusterWith, wantedOf, web } from "./projects.js";
 
 const JOB = {
   ID: "shop-migrate",
@@ -34,7 +36,7 @@ const fileWith = (job: object) => ({
 /** The decision about a migration that has been in this state for longer than the command's patience. */
 function decideAfterPatience(state: object, stage = runOnce(MIGRATION, true), wanted = WANTED) {
   const job = { versions: [JOB], deployments: [], evaluations: [], ...state };
-  const observed = { jobs: new Map([[JOB.ID, job]]) };
+  const observed = { jobs: new Map([[job.versions[0].ID, job]]) };
   const own = {};
   stage(new Situation(wanted, observed, { watchedMs: 0, own }, {}));
   const later = new Situation(wanted, observed, { watchedMs: PLACEMENT_PATIENCE_MS + 1, own }, {});
@@ -62,6 +64,32 @@ test.each([
   const decide = (status: string) =>
     decideAfterPatience({ versions: [stored], allocations: [runWith(status)] }, awaitEarlierRuns, fileWith(file)).step;
   expect(["unknown", "running", "lost"].map(decide)).toEqual([{ kind: "end", code: 2 }, { kind: "wait" }, undefined]);
+});
+
+test.each([
+  ["migrate", "running", { kind: "wait" }, "`steppe job stop shop~run-1` ends it"],
+  ["migrate", "unknown", { kind: "end", code: 2 }, "steppe cluster remove -force node-1"],
+  ["migrate", "complete", undefined, ""],
+  ["report", "running", undefined, ""],
+])("a release with a migration beside `compose run %s` that is %s", (service, status, step, text) => {
+  const command = { ...JOB, ID: "shop~run-1", Meta: { compose_project: "shop", compose_one_off: service } };
+  const state = { versions: [command], allocations: [runWith(status)] };
+  const decision = decideAfterPatience(state, awaitEarlierRuns, fileWith({}));
+  expect(decision.step).toEqual(step);
+  expect(decision.lastNote?.text ?? "").toContain(text);
+});
+
+test("a renamed schedule is removed before its new name is registered", async () => {
+  const observed = clusterWith([[web()]]);
+  const Meta = { compose_project: "shop" };
+  observed.nearJobs.push({ ID: "shop-old-schedule", Meta, Periodic: true });
+  observed.nearJobs.push({ ID: "shop-old-schedule/periodic-1", Meta, ParentID: "shop-old-schedule" });
+  const wanted = wantedOf([web(), `new: { image: app, x-schedule: "* * * * *" }`]);
+  const { steps } = await rehearse(wanted, observed, async () => ({ Warnings: "" }));
+  expect(steps.slice(-2)).toMatchObject([
+    { kind: "purge", jobID: "shop-old-schedule", onlyStops: true },
+    { kind: "register", job: { ID: "shop-new-schedule" } },
+  ]);
 });
 
 test("a migration says that it waits for the run of a purged job", () => {

@@ -321,7 +321,7 @@ test.each([
   const main = { ...stored(job), ...state };
   const group = main.TaskGroups.at(-1)!;
   const request = { project: "shop", nonce: "0123456789", command: ["sh", "hunter2"], environment: {}, ...state };
-  const source = { jobID: "shop", isReleased: true, group, task: group.Tasks[0], variables, main, values: variables };
+  const source = { job: main, isReleased: true, group, task: group.Tasks[0], variables, main, values: variables };
   const oneOff = stored(oneOffJob(request, source).job);
   expect(validateJob(oneOff).errors).toEqual([]);
   expect(writtenPlaces(oneOff.TaskGroups[0])).toEqual(places);

@@ -1,22 +1,36 @@
-import { jobKey, type ReadView } from "@steppe/state";
+import { jobKey, type ReadView, versionKey } from "@steppe/state";
 import {
   type Allocation,
+  ATTACHED_META,
   clientTerminal,
+  isComposeRun,
   isExclusiveRun,
   type Job,
   JobStatus,
   type Node,
+  ONE_OFF_META,
   PROJECT_META,
 } from "@steppe/structs";
 
+/** The ID of each job of a project begins with at least so much of the project's name. */
+const PROJECT_PREFIX_LENGTH = 56;
+
+const serviceOf = ({ Meta, TaskGroups }: Job): string | undefined => Meta?.[ONE_OFF_META] ?? TaskGroups[0]?.Name;
+
+const isSameProject = (a: Job, b: Job): boolean =>
+  a.Namespace === b.Namespace && a.Meta?.[PROJECT_META] === b.Meta?.[PROJECT_META];
+
 /**
  * The exclusive runs of a job, or of its launches, whose end these nodes have not reported. The status of a job does
- * not tell: a stopped one is `dead` at once, and a purged one is found only through the nodes.
+ * not tell: a stopped one is `dead` at once, and a purged one is found only through the nodes. An attached one-off
+ * command counts for the job of its service, because its own job is never a problem.
  */
-export function unendedRuns(view: ReadView, { Namespace, ID, Meta }: Job, nodes: Iterable<Node>): Allocation[] {
-  if (Meta?.[PROJECT_META] === undefined) return [];
-  const isOwn = (alloc: Allocation): boolean =>
-    alloc.Namespace === Namespace && (alloc.JobID === ID || alloc.Job.ParentID === ID);
+export function unendedRuns(view: ReadView, job: Job, nodes: Iterable<Node>): Allocation[] {
+  if (job.Meta?.[PROJECT_META] === undefined) return [];
+  const isCommand = (other: Job): boolean =>
+    other.Meta?.[ATTACHED_META] !== undefined && !job.ParentID && serviceOf(other) === serviceOf(job);
+  const isOwn = ({ Job: other }: Allocation): boolean =>
+    isSameProject(job, other) && (other.ID === job.ID || other.ParentID === job.ID || isCommand(other));
   const isUnended = (alloc: Allocation): boolean => !clientTerminal(alloc) && isOwn(alloc) && isExclusiveRun(alloc);
   return [...nodes].flatMap((node) => view.byIndex("allocations", "byNode", node.ID).filter(isUnended));
 }
@@ -25,5 +39,32 @@ export function unendedRuns(view: ReadView, { Namespace, ID, Meta }: Job, nodes:
 export function unendedLaunch(view: ReadView, job: Job): string | undefined {
   const launches = view.byIndex("jobs", "byParent", jobKey(job.Namespace, job.ID));
   const live = launches.find(({ Status }) => Status !== JobStatus.dead);
-  return live?.ID ?? unendedRuns(view, job, view.scan("nodes"))[0]?.JobID;
+  return live?.ID ?? unendedRuns(view, job, view.scan("nodes")).find(({ Job }) => Job.ParentID)?.JobID;
+}
+
+/**
+ * The exclusive runs of other jobs that must have ended before this one starts, also those that have. The order of
+ * their creation decides, so two runs never wait for each other. The scheduler orders those of one job.
+ */
+export function earlierRivals(view: ReadView, run: Allocation): Allocation[] {
+  const prefix = jobKey(run.Namespace, run.Job.Meta?.[PROJECT_META]?.slice(0, PROJECT_PREFIX_LENGTH) ?? "");
+  const isRival = (other: Job): boolean =>
+    isSameProject(run.Job, other) &&
+    (serviceOf(run.Job) === serviceOf(other) || mayRename(view, run.Job, other) || mayRename(view, other, run.Job));
+  // A purged job stays in `allocJobs` for as long as it has allocations.
+  const jobs = [...view.withPrefix("jobs", prefix), ...view.withPrefix("allocJobs", prefix)];
+  const rivals = jobs.filter((job) => job.ID !== run.JobID && isComposeRun(job) && isRival(job));
+  return [...new Set(rivals.map(({ Namespace, ID }) => jobKey(Namespace, ID)))]
+    .flatMap((key) => view.byIndex("allocations", "byJob", key))
+    .filter((other) => other.CreateIndex < run.CreateIndex && isExclusiveRun(other));
+}
+
+/** A file does not mark a rename, so any schedule that is newer than a removed one's launch may be its new name. */
+function mayRename(view: ReadView, launch: Job, oldLaunch: Job): boolean {
+  if (!launch.ParentID || !oldLaunch.ParentID) return false;
+  const [schedule, old] = [launch, oldLaunch].map((each) => view.get("jobs", jobKey(each.Namespace, each.ParentID)));
+  if (!schedule || old?.Stop === false) return false;
+  const { Namespace, ID, Version } = schedule;
+  const before = Version > 0 ? view.get("jobVersions", versionKey(Namespace, ID, Version - 1)) : undefined;
+  return (before?.Stop ? schedule.JobModifyIndex : schedule.CreateIndex) > oldLaunch.CreateIndex;
 }

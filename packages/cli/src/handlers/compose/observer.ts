@@ -2,7 +2,6 @@
 import type { ResponseOf } from "@steppe/api";
 import {
   earlierPasswords,
-  isReleasedJob,
   jobsOf,
   type JobToRegister,
   type Observed,
@@ -19,7 +18,7 @@ import type { Job } from "@steppe/structs";
 import { clientTerminal } from "@steppe/structs/status";
 
 import type { Invocation } from "../../invocation.js";
-import { jobsNear } from "../../objects/project-jobs.js";
+import { jobsNear, projectOf } from "../../objects/project-jobs.js";
 import { readDataUsers } from "./data-users.js";
 import { chooseImages } from "./images.js";
 import { confirmPassword, tryPasswords } from "./logins.js";
@@ -95,7 +94,10 @@ export class Observer {
   }
 }
 
-/** Reads the project's main job, its services that run once, and the jobs of `ids`. `before` is the last result. */
+/**
+ * Reads the project's main job, its services that run once, its one-off commands, and the jobs of `ids`. `before` is
+ * the last result.
+ */
 export async function observeJobs(
   invocation: Invocation,
   project: string,
@@ -104,8 +106,8 @@ export async function observeJobs(
 ): Promise<Pick<Observed, "nearJobs" | "jobs">> {
   const nearJobs = await jobsNear(invocation.api, project);
   const jobs = new Map<string, ObservedJob>();
-  const oneShots = nearJobs.filter((row) => isReleasedJob(row, project) && !row.Periodic).map(({ ID }) => ID);
-  for (const id of new Set([project, ...ids, ...oneShots])) {
+  const runs = nearJobs.filter((row) => projectOf(row) === project && !row.ParentID && !row.Periodic);
+  for (const id of new Set([project, ...ids, ...runs.map(({ ID }) => ID)])) {
     const row = nearJobs.find(({ ID }) => ID === id);
     const known = before.get(id);
     const job =

@@ -13,6 +13,7 @@ import {
   type OneOffRequest,
   type OneOffSource,
   type ProjectJob,
+  runsAlone,
   splitCommand,
   withMemoryLimit,
   withTypedWords,
@@ -26,13 +27,14 @@ import {
   decodeJob,
   FAILED_ATTACHED_START,
   hardMemoryLimitMB,
+  ONE_OFF_META,
 } from "@steppe/structs";
 import { failureReason } from "@steppe/structs/outcomes";
 
 import { errors } from "../../errors.js";
 import { PUBLISH_ADVICE } from "../../foreign-flags.js";
 import type { Invocation } from "../../invocation.js";
-import { jobsNear, projectOf } from "../../objects/project-jobs.js";
+import { jobsNear, type ProjectJobRow, projectOf } from "../../objects/project-jobs.js";
 import { deleteValues } from "../../objects/project-removal.js";
 import { readThroughOutage } from "../../outage.js";
 import { byId, type NamespacedId } from "../../request.js";
@@ -63,6 +65,7 @@ export async function runOneOff(invocation: Invocation): Promise<number> {
   const { Name: task, Lifecycle } = source.task;
   if (Lifecycle)
     throw errors.invalid({ reason: `${task} shares the network of ${source.group.Name}: use \`steppe compose exec\`` });
+  refuseSecondRun(project, source);
   const oneOff = oneOffJob(request, source);
   for (const [place, reason] of oneOff.readOnly)
     invocation.note(`${place} is read-only here, because ${reason}. \`steppe compose exec\` can write to it`);
@@ -109,6 +112,17 @@ async function refusePublishedPort({ api, flags }: Invocation): Promise<void> {
   throw errors.invalid({ reason: `${missing}-p names the project, and publishes no port: ${PUBLISH_ADVICE}` });
 }
 
+/** The servers would hold the command back, and it would then repeat work that its user may not know of. */
+function refuseSecondRun({ rows }: ReleasedProject, source: OneOffSource): void {
+  const { job, task } = source;
+  const isRun = ({ ID, ParentID, Periodic, Meta }: ProjectJobRow): boolean =>
+    (ID === job.ID && !Periodic) || ParentID === job.ID || Meta?.[ONE_OFF_META] === task.Name;
+  const other = runsAlone(source) ? rows.find((row) => row.Status !== "dead" && isRun(row)) : undefined;
+  if (!other) return;
+  const advice = `Wait for its end, or stop it with ${commandFor("stop", other)}`;
+  throw errors.invalid({ reason: `${task.Name} runs only once at a time, and "${other.ID}" has not ended. ${advice}` });
+}
+
 function requestOf(invocation: Invocation, project: string): OneOffRequest {
   const { args, flags } = invocation;
   const [line, detaches] = [flags.text("entrypoint"), flags.switch("detach")];
@@ -144,7 +158,7 @@ async function sourceOf(invocation: Invocation, project: ReleasedProject): Promi
   return {
     ...running,
     isReleased: true,
-    jobID: job.ID,
+    job,
     group,
     task: needsLimit ? withMemoryLimit(task) : task,
     variables: await readValues(invocation.api, job.ID, [task]),
@@ -163,15 +177,16 @@ async function sourceInFile(
   await Observer.begin(project);
   const translation = project.translate();
   const missing = missingVolumes(project.volumes, translation.storage);
-  for (const { job, variables } of jobsOf(translation)) {
-    const { group, task } = findService(servicesOf(canonicalizeJob(decodeJob(job))), name) ?? {};
+  for (const { job: written, variables } of jobsOf(translation)) {
+    const job = canonicalizeJob(decodeJob(written));
+    const { group, task } = findService(servicesOf(job), name) ?? {};
     if (!group || !task) continue;
     if (nodeOf(group) === NO_NODE || missing.some((each) => group.Volumes?.[each]))
       throw errors.invalid({
         reason: `the storage of ${name} does not exist yet: run \`steppe compose up\` with that service once`,
       });
     const text = JSON.stringify(task);
-    return { jobID: job.ID, group, task, variables: variables.filter(({ path }) => text.includes(path)) };
+    return { job, group, task, variables: variables.filter(({ path }) => text.includes(path)) };
   }
   return undefined;
 }

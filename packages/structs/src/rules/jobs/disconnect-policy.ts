@@ -67,8 +67,9 @@ export const isComposeRun = ({ Type, Meta }: Pick<Job, "Type" | "Meta">): boolea
   Type === JobType.batch && Meta?.[PROJECT_META] !== undefined;
 
 /**
- * Whether the allocation is a Compose migration, or a launch of a Compose schedule. Two of these at once can damage
- * data, so one counts as running until its node reports its end or is removed, and it is never replaced.
+ * Whether the allocation is a Compose migration, a launch of a Compose schedule, or a one-off command of either. Two of
+ * these at once can damage data, so one counts as running until its node reports its end or is removed, and it is never
+ * replaced.
  *
  * `replace = false` alone gives up an allocation that is pending or stopped, as in Nomad. A launch needs no such block,
  * so the rule also holds for the schedules of earlier releases, and for those that a rollback restores.
