@@ -20,6 +20,7 @@ services:
     deploy: { update_config: { monitor: 1s } }
 volumes: { data: {} }
 `;
+const ACCEPT = "-allow unknown-outcome";
 
 unlessMissing(missingForDockerMachine).describe("a migration that ends and is pruned while no agent runs", () => {
   const machine = new DockerMachine();
@@ -73,5 +74,18 @@ unlessMissing(missingForDockerMachine).describe("a migration that ends and is pr
     expect(await machine.steppe("job stop -purge shop-migrate")).toMatchObject({ code: 0 });
     expect(await run("second").outcome).toMatchObject({ code: 0, output: expect.any(String) });
     expect(runsOf("second")).toBe(2);
+  });
+
+  test("or is accepted as run", async () => {
+    await finishWithoutAgent("third");
+    await machine.restartEngine();
+    await startAgent();
+    expect(await run("third").outcome).toMatchObject({ code: 1, output: expect.stringContaining(ACCEPT) });
+    const accepted = await machine.begin(`compose up ${ACCEPT}`, { RELEASE: "third" }).outcome;
+    expect(accepted).toMatchObject({ code: 0, output: expect.stringContaining("migrate is recorded as run") });
+    expect(await run("third").outcome).toMatchObject({ code: 0 });
+    expect(await machine.begin("job plan compose.yaml", { RELEASE: "third" }).outcome).toMatchObject({ code: 0 });
+    expect(runsOf("third")).toBe(1);
+    expect(await machine.steppe("compose run -T -p shop migrate true")).toMatchObject({ code: 0 });
   });
 });

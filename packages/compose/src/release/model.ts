@@ -13,6 +13,7 @@ export const RISKS = [
   "unused-volume",
   "lost-writes",
   "new-password",
+  "unknown-outcome",
 ] as const;
 export type Risk = (typeof RISKS)[number];
 

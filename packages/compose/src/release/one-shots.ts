@@ -106,16 +106,29 @@ function followAbsence(situation: Situation, service: string, ID: string): Step 
 }
 
 /** A run that may have finished is repeated only if the file changes it, or if the user stops or purges its job. */
-function endIfUnknown(situation: Situation, { service, job: wanted }: OneShot, last: LastRun): Step | undefined {
+function isUnknown({ job: wanted }: OneShot, last: LastRun): boolean {
   if (last.status !== "due" || last.job?.Stop || last.job?.Meta?.[REVISION_META] !== wanted.Meta[REVISION_META])
-    return undefined;
+    return false;
   const events = last.allocations.flatMap(statesOf).flatMap(({ Events }) => Events ?? []);
-  if (events.every(({ Type }) => Type !== UNKNOWN_OUTCOME_EVENT)) return undefined;
+  return events.some(({ Type }) => Type === UNKNOWN_OUTCOME_EVENT);
+}
+
+function endAtUnknown(situation: Situation, { service, job }: OneShot): Step {
   const advice =
-    `Check what it has done. To repeat it, run ${situation.command("stop -purge", wanted.ID)}, and then the same ` +
-    "command. A changed service runs too, and `steppe compose up --no-deps SERVICE` releases another one without it";
+    "Check what it has done. If it has finished, add `-allow unknown-outcome` to the same command. " +
+    `To repeat it, run ${situation.command("stop -purge", job.ID)}, and then the same command. ` +
+    "A changed service runs too, and `steppe compose up --no-deps SERVICE` releases another one without it";
   return situation.end(1, `The outcome of ${service} is unknown, because it ended while no agent ran. ${advice}`);
 }
+
+/** A version without a copy records that the work is done. It is complete at once, also for earlier releases. */
+export const asRecord = (job: JobToRegister): JobToRegister => ({
+  ...job,
+  TaskGroups: job.TaskGroups.map((group) => ({ ...group, Count: 0 })),
+});
+
+export const isRecord = ({ Type, TaskGroups }: Job): boolean =>
+  Type === "batch" && TaskGroups.every(({ Count }) => Count === 0);
 
 /** Without `isAwaited`, the stage ends when the job is registered. */
 export const runOnce =
@@ -125,17 +138,23 @@ export const runOnce =
     const { service, job, variables } = oneShot;
     const last = lastRunOf(situation, oneShot);
     const index = last.job?.JobModifyIndex ?? 0;
-    const unknown = endIfUnknown(situation, oneShot, last);
-    if (unknown) return unknown;
+    const hasRun = isUnknown(oneShot, last);
+    // The flag is about a run that the user has checked, and so not about one that this command has followed.
+    const isAccepted = own.followed === undefined && situation.wanted.options.allows?.includes("unknown-outcome");
+    if (hasRun && !isAccepted) return endAtUnknown(situation, oneShot);
     // A registration whose outcome is unknown is sent again only while the job shows that it has not happened.
     if (own.followed === undefined && last.status === "due" && (own.sent?.index ?? index) === index) {
-      own.sent = { index, job: nextAttempt(oneShot, last) };
-      return { kind: "register", ...own.sent, variables, summary: `Run ${service} as job "${job.ID}"` };
+      const next = nextAttempt(oneShot, last);
+      own.sent = { index, job: hasRun ? asRecord(next) : next };
+      const summary = hasRun ? `Record that ${service} has run` : `Run ${service} as job "${job.ID}"`;
+      return { kind: "register", ...own.sent, variables, summary };
     }
     if (last.job && !last.job.VersionTag && !own.hasKeptRecord) {
       own.hasKeptRecord = true;
       return { kind: "keepRecord", jobID: job.ID };
     }
+    if (last.job && last.status === "complete" && isRecord(last.job))
+      return void situation.say("heading", `${service} is recorded as run`);
     const isOld = own.followed === undefined && own.sent === undefined && last.status === "complete";
     if (own.followed === undefined)
       situation.say(

@@ -50,7 +50,10 @@ export function removedJobs({ wanted, observed, name }: Situation): string[] {
     .flatMap(({ ID }) => (ids.includes(ID) ? [] : ID));
 }
 
-const RULES: Readonly<Record<Exclude<Risk, "shared-domain">, (situation: Situation) => string | undefined>> = {
+/** The other risks show only in later stages. */
+type FileRisk = Exclude<Risk, "shared-domain" | "unknown-outcome">;
+
+const RULES: Readonly<Record<FileRisk, (situation: Situation) => string | undefined>> = {
   "other-node": otherNode,
   "unused-volume": unusedVolume,
   "shared-data": sharedData,

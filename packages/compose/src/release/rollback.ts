@@ -28,6 +28,7 @@ import {
   withSharedVolumes,
 } from "./groups.js";
 import { NO_NODE, type Observed, type Wanted } from "./model.js";
+import { isRecord } from "./one-shots.js";
 import { firstVersionOf, releaseOf, releasesOf, rollbackTargetOf } from "./releases.js";
 import { registeredPlaces, registeredServer } from "./storage-places.js";
 
@@ -137,7 +138,8 @@ function storageNodeOf(group: TaskGroup): string | undefined {
 function laterMigration({ jobs }: Known, current: Job): string | undefined {
   const images = current.TaskGroups.flatMap(imageSettingsOf);
   return [...jobs.values()].find(({ versions: [job], allocations }) => {
-    if (!job || job.Periodic || job.Meta?.[ONE_OFF_META] || job.JobModifyIndex <= current.JobModifyIndex) return false;
+    if (!job || job.Periodic || job.Meta?.[ONE_OFF_META] || isRecord(job)) return false;
+    if (job.JobModifyIndex <= current.JobModifyIndex) return false;
     const isNewer = job.TaskGroups.flatMap(imageSettingsOf).some((each) => !images.includes(each));
     return isNewer && !allocations.some((each) => each.JobVersion === job.Version && hasSucceeded(each));
   })?.versions[0]?.ID;

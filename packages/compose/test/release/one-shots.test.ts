@@ -1,4 +1,4 @@
-import { expect, test } from "@jest/globals";
+import { describe, expect, test } from "@jest/globals";
 
 import { rehearse } from "../../src/index.js";
 import { awaitEarlierRuns, runOnce } from "../../src/release/one-shots.js";
@@ -107,4 +107,26 @@ test.each([
 ])("a migration with an unknown outcome %s", (_name, stored, kind) => {
   const allocations = [runWith("failed", { TaskStates: { migrate: { Events: [{ Type: "Outcome Unknown" }] } } })];
   expect(decideAfterPatience({ versions: [{ ...JOB, Status: "dead", ...stored }], allocations }).step.kind).toBe(kind);
+});
+
+describe("a migration with an unknown outcome", () => {
+  const allocations = [runWith("failed", { TaskStates: { migrate: { Events: [{ Type: "Outcome Unknown" }] } } })];
+  const state = { versions: [{ ...JOB, Status: "dead" }], allocations };
+  const accepting = { ...WANTED, options: { allows: ["unknown-outcome"] } };
+
+  test("names the flag that accepts it", () => {
+    expect(decideAfterPatience(state).lastNote.text).toContain("add `-allow unknown-outcome`");
+  });
+
+  test("is recorded as run with that flag, by a version without a copy", () => {
+    const { job } = decideAfterPatience(state, undefined, accepting).step;
+    expect(job.TaskGroups).toMatchObject([{ Count: 0 }]);
+    const later = decideAfterPatience({ versions: [{ ...job, Version: 1 }], allocations });
+    expect(later.step).toBeUndefined();
+  });
+
+  test("is the only failure that the flag accepts", () => {
+    const { job } = decideAfterPatience({ ...state, allocations: [runWith("failed")] }, undefined, accepting).step;
+    expect(job.TaskGroups).toMatchObject([{ Count: 1 }]);
+  });
 });

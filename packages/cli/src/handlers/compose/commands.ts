@@ -8,6 +8,8 @@ import {
   type ProjectJob,
   rehearse,
   RISKS,
+  asRecord,
+  isRecord,
   type Step,
 } from "@steppe/compose";
 import { errorMessage, StatusError } from "@steppe/shared";
@@ -51,7 +53,8 @@ function finalVersion(each: ProjectJob, steps: readonly Step[], observer: Observ
   // A migration does not run again for its `disconnect` block, which differs between releases of Steppe.
   const Disconnect = current.TaskGroups[0]?.Disconnect;
   const TaskGroups = each.job.TaskGroups?.map((group) => (group.Disconnect ? { ...group, Disconnect } : group));
-  return { ...each.job, TaskGroups, Meta: current.Meta ?? each.job.Meta };
+  const job = { ...each.job, TaskGroups, Meta: current.Meta ?? each.job.Meta };
+  return isRecord(current) ? asRecord(job) : job;
 }
 
 /** Prints one JSON document for each job, and says what they still lack in the cluster. */
@@ -79,7 +82,12 @@ async function printJobs(project: Project, failure: { error: unknown } | undefin
   for (const each of jobsOf(translation)) {
     // That rehearsal has allowed everything, which the printed job must not.
     const { ComposeDatabases } = observer.currentVersion(each.job.ID) ?? {};
-    invocation.out.json({ Job: { ...finalVersion(each, steps, observer), ComposeDatabases } });
+    const job = finalVersion(each, steps, observer);
+    // The record of a run has no copy, and a job to take over needs them.
+    const TaskGroups = job.TaskGroups.map((group) =>
+      job.Type === "batch" ? { ...group, Count: each.job.TaskGroups[0]?.Count } : group,
+    );
+    invocation.out.json({ Job: { ...job, TaskGroups, ComposeDatabases } });
     lacking += (await missingValues(invocation, each)).length;
   }
   if (lacking > 0)
