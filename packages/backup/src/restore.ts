@@ -45,6 +45,7 @@ import {
   type ReplacedTables,
   withLiveKeys,
 } from "./restored-rows.js";
+import { restoredRunRows, savedRuns } from "./restored-runs.js";
 import { restoredVolumeRows, volumeRowsOf } from "./restored-volumes.js";
 import { ALLOCATION_PART_BYTES, appendRow, type RowsPart, SavedParts } from "./saved-parts.js";
 import { unsealRows, withUnsealedSecrets } from "./sealed-secrets.js";
@@ -221,6 +222,7 @@ async function replacedTables(
     // These record which alerts have been sent, and so which ends are still to be sent.
     problems: isOwn ? [...state.scan("problems")] : saved.problems,
     periodicLaunches: restoredLaunches(isOwn ? state : undefined, saved.launches, clock.nowMs()),
+    added: isOwn ? restoredRunRows(state, saved.runs) : [],
   };
 }
 
@@ -266,6 +268,7 @@ function* readSaved(parts: readonly RowsPart[], { indexes }: SnapshotSummary, fi
     volumes: volumeRowsOf(view),
     problems: [...view.scan("problems")],
     launches: yield* savedLaunches(view),
+    runs: yield* savedRuns(view),
     region: regionOf(view),
   };
 }

@@ -117,8 +117,15 @@ const REPLACED_TABLES = [
   "backupSettings",
 ] as const;
 
-/** The tables that a restore does not take from the snapshot as they are. */
-export type ReplacedTables = Readonly<Record<(typeof REPLACED_TABLES)[number], readonly object[]>>;
+/** The tables that a restore does not take from the snapshot as they are, and the rows that it adds to others. */
+export type ReplacedTables = Readonly<Record<(typeof REPLACED_TABLES)[number], readonly object[]>> & {
+  readonly added: readonly AddedRow[];
+};
+
+export interface AddedRow {
+  readonly table: TableName;
+  readonly row: object;
+}
 
 /**
  * The rows to restore, stamped with `index`. It empties `saved` as it goes, because the staged rows need their memory.
@@ -138,11 +145,10 @@ export async function* restoredParts(
   for (let part = saved.shift(); part; part = saved.shift()) if (!skipped.has(part.table)) yield stamp(part);
   const tables = await replaced();
   const parts: RowsPart[] = [];
-  for (const table of REPLACED_TABLES) {
-    for (const row of tables[table]) {
-      appendRow(parts, { table, row, textLength: JSON.stringify(row).length });
-      if (parts.length > 1) yield stamp(parts.shift() as RowsPart);
-    }
+  const rows = REPLACED_TABLES.flatMap((table) => tables[table].map((row) => ({ table, row })));
+  for (const { table, row } of [...rows, ...tables.added]) {
+    appendRow(parts, { table, row, textLength: JSON.stringify(row).length });
+    if (parts.length > 1) yield stamp(parts.shift() as RowsPart);
   }
   yield* parts.map(stamp);
 }

@@ -55,7 +55,6 @@ export { missingVolumes, mountedVolumes } from "./release/storage.js";
 export { type Build, buildsOf, type BuiltImage, isBuilt, sharedNameOf, withBuiltImages } from "./translation/builds.js";
 export { type KnownImage, type Target, taskNameOf } from "./translation/context.js";
 export { PULL_TIME_NS } from "./translation/pull-time.js";
-export { REVISION_META } from "./translation/revision.js";
 export { knownImagesOf, type PullPolicy } from "./translation/images.js";
 export {
   jobsOf,

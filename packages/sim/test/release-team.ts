@@ -1,4 +1,5 @@
 // A team that types its commands one by one, for the stories that no script of `simulateReleases` tells.
+import { SimulatedStorage } from "../src/backup/storage.js";
 import { SimulatedProcess } from "../src/process.js";
 import type { Application } from "../src/product/nodes/application.js";
 import { ReleaseCommand } from "../src/releases/command.js";
@@ -18,7 +19,8 @@ export async function withTeam(play: (team: Team) => Promise<void>): Promise<voi
   const clock = new SimulatedProcess(world, { rate: 1, wallOffsetMs: 0 }, world.randomFor("thread")).clock();
   await world.withSystemClock(clock, async () => {
     const launches: Application[] = [];
-    const site = new Site(world, 1, { onLaunch: (each) => void launches.push(each), onCommit: () => undefined });
+    const observer = { onLaunch: (each: Application) => void launches.push(each), onCommit: () => undefined };
+    const site = new Site(world, 1, observer, new SimulatedStorage(world));
     let failure: Error | undefined;
     const played = site
       .start()

@@ -123,6 +123,7 @@ export { ACL_BOOTSTRAP_KEY, copiedBootstrapIndex } from "./commands/access/acl.j
 export { httpsRowKey, type HttpsWrite } from "./commands/https.js";
 export { domainConflict, HTTPS_TABLES, jobsWithDomain } from "./rules/https.js";
 export { encryptsSecretRows, SECRET_TABLES } from "./rules/keyring.js";
+export { storedForm } from "./persistence/row-codec.js";
 export { orderKey } from "./schema/rows.js";
 export {
   approvedCount,

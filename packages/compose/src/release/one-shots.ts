@@ -2,17 +2,18 @@
 import {
   absentRunAdvice,
   type AllocListStub,
+  FINISHED_REVISION_META,
   hasSucceeded,
   isExclusiveRun,
   type Job,
   ONE_OFF_META,
   RESOURCE_WAIT_EVENT,
+  REVISION_META,
   runOutcome,
   UNKNOWN_OUTCOME_EVENT,
 } from "@steppe/structs";
 
 import { taskNameOf } from "../translation/context.js";
-import { REVISION_META } from "../translation/revision.js";
 import { type OneShot, wholeOf } from "../translation/translate.js";
 import { statesOf } from "./copies.js";
 import type { JobToRegister, Step } from "./model.js";
@@ -26,8 +27,11 @@ const UNAWAITED_PATIENCE_MS = 30_000;
 const START_PATIENCE_MS = 600_000;
 
 interface LastRun {
-  /** `due`: it has to be registered, because it is new, has changed, has failed or was stopped. */
-  readonly status: "complete" | "running" | "due";
+  /**
+   * `due`: it has to be registered, because it is new, has changed, has failed or was stopped. `unrecorded`: it has
+   * finished, and a restore of the state has taken its job back to before that.
+   */
+  readonly status: "complete" | "running" | "due" | "unrecorded";
   readonly job: Job | undefined;
   readonly allocations: readonly AllocListStub[];
 }
@@ -46,6 +50,8 @@ export function lastRunOf(situation: Situation, { job: wanted }: OneShot): LastR
   const allocations = all
     .filter(({ JobVersion }) => JobVersion === job.Version)
     .sort((a, b) => a.CreateIndex - b.CreateIndex);
+  if (!job.Stop && job.Meta?.[FINISHED_REVISION_META] === wanted.Meta[REVISION_META])
+    return { status: "unrecorded", job, allocations };
   if (job.Stop || job.Meta?.[REVISION_META] !== wanted.Meta[REVISION_META]) return { status: "due", job, allocations };
   if (runOutcome(job, allocations).status === "complete") return { status: "complete", job, allocations };
   return { status: job.Status === "dead" ? "due" : "running", job, allocations };
@@ -138,12 +144,13 @@ export const runOnce =
     const { service, job, variables } = oneShot;
     const last = lastRunOf(situation, oneShot);
     const index = last.job?.JobModifyIndex ?? 0;
-    const hasRun = isUnknown(oneShot, last);
+    const mayHaveRun = isUnknown(oneShot, last);
     // The flag is about a run that the user has checked, and so not about one that this command has followed.
     const isAccepted = own.followed === undefined && situation.wanted.options.allows?.includes("unknown-outcome");
-    if (hasRun && !isAccepted) return endAtUnknown(situation, oneShot);
+    if (mayHaveRun && !isAccepted) return endAtUnknown(situation, oneShot);
+    const hasRun = mayHaveRun || last.status === "unrecorded";
     // A registration whose outcome is unknown is sent again only while the job shows that it has not happened.
-    if (own.followed === undefined && last.status === "due" && (own.sent?.index ?? index) === index) {
+    if (own.followed === undefined && (hasRun || last.status === "due") && (own.sent?.index ?? index) === index) {
       const next = nextAttempt(oneShot, last);
       own.sent = { index, job: hasRun ? asRecord(next) : next };
       const summary = hasRun ? `Record that ${service} has run` : `Run ${service} as job "${job.ID}"`;

@@ -1,10 +1,9 @@
 // Once a database accepts only its new password, no version with the old one can work again. So that password is a
 // release of its own, before the migrations and the file's other changes. It is never reverted, and a revert or a
 // rollback of those changes returns to it.
-import { deepEqual, deploymentActive, findGroup, type Job, type TaskGroup } from "@steppe/structs";
+import { deepEqual, deploymentActive, findGroup, type Job, REVISION_META, type TaskGroup } from "@steppe/structs";
 
 import { digest } from "../translation/context.js";
-import { REVISION_META } from "../translation/revision.js";
 import { jobsOf, type ProjectJob, type Translation, wholeOf } from "../translation/translate.js";
 import type { Variable } from "../translation/values.js";
 import { allocationsOf, copiesOf, deploymentOf, hasStarted, isHealthy } from "./copies.js";

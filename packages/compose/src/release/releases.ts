@@ -1,7 +1,6 @@
 // Reads a project's releases from the kept versions of its main job. `versions` begin with the current one.
-import { type ComposeRelease, deepEqual, findGroup, type Job } from "@steppe/structs";
+import { type ComposeRelease, deepEqual, findGroup, type Job, REVISION_META } from "@steppe/structs";
 
-import { REVISION_META } from "../translation/revision.js";
 import { areSameGroups, hasAutoRevert, isSameGroup, namesOf, withOtherTasks } from "./groups.js";
 
 export interface PastRelease {

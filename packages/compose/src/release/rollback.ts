@@ -6,11 +6,11 @@ import {
   hasSucceeded,
   type Job,
   ONE_OFF_META,
+  REVISION_META,
   type TaskGroup,
   writtenPlaces,
 } from "@steppe/structs";
 
-import { REVISION_META } from "../translation/revision.js";
 import { NO_TRAITS } from "../translation/traits.js";
 import type { ProjectJob, Translation } from "../translation/translate.js";
 import {

@@ -1,5 +1,6 @@
 // The periodic jobs. They get their new version last, so after a failed release they keep that of the services.
-import { REVISION_META } from "../translation/revision.js";
+import { REVISION_META } from "@steppe/structs";
+
 import type { ProjectJob } from "../translation/translate.js";
 import type { Situation, Stage } from "./situation.js";
 

@@ -1,6 +1,5 @@
-import { type ComposeRelease, type Job, PROJECT_META, type TaskGroup } from "@steppe/structs";
+import { type ComposeRelease, type Job, PROJECT_META, REVISION_META, type TaskGroup } from "@steppe/structs";
 
-import { REVISION_META } from "../translation/revision.js";
 import { canonicalGroups, named, namesOf, withSharedVolumes } from "./groups.js";
 import type { Memory, Observed, ObservedJob, Response, Step, Wanted } from "./model.js";
 import { ONE_OFF_META } from "./one-off.js";

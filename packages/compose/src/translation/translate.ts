@@ -1,4 +1,4 @@
-import { type JobInput, PROJECT_META, type VolumeBackup } from "@steppe/structs";
+import { type JobInput, PROJECT_META, REVISION_META, type VolumeBackup } from "@steppe/structs";
 
 import type { LoadedProject } from "../model/load-project.js";
 import { FatalProblem, type Problem, Report } from "../model/problems.js";
@@ -8,7 +8,6 @@ import { type PullPolicy, pullPolicyOf } from "./images.js";
 import { checkKeys } from "./keys.js";
 import { mountsOf, volumeName } from "./mounts.js";
 import { aliasesOf, checkNetworks } from "./network.js";
-import { REVISION_META } from "./revision.js";
 import { prerequisites, type Unit, unitsOf } from "./roles.js";
 import { isScheduled, scheduleOf } from "./schedule.js";
 import { domainsOf } from "./services.js";

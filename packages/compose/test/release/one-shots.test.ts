@@ -1,10 +1,10 @@
 import { describe, expect, test } from "@jest/globals";
+import { REVISION_META } from "@steppe/structs";
 
 import { rehearse } from "../../src/index.js";
 import { awaitEarlierRuns, runOnce } from "../../src/release/one-shots.js";
 import { Situation } from "../../src/release/situation.js";
 import { PLACEMENT_PATIENCE_MS } from "../../src/release/watch.js";
-import { REVISION_META } from "../../src/translation/revision.js";
 import { clusterWith, wantedOf, web } from "./projects.js";
 
 const JOB = {

@@ -31,3 +31,9 @@ export const ATTACHED_META = "compose_attached";
 
 /** The `secret` block with the words of a one-off command. */
 export const COMMAND_SECRET = "command";
+
+/** The key in a batch job's `meta` that changes exactly when the job has to run again. */
+export const REVISION_META = "compose_revision";
+
+/** The key in the `meta` of a restored batch job with the revision that has finished since the snapshot. */
+export const FINISHED_REVISION_META = "compose_finished_revision";

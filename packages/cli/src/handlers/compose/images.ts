@@ -10,10 +10,9 @@ import {
   NO_NODE,
   type ProjectJob,
   type PullPolicy,
-  REVISION_META,
 } from "@steppe/compose";
 import { groupBy, StatusError } from "@steppe/shared";
-import { type ImageReport, isStoredImage, type Job, type NodeImage } from "@steppe/structs";
+import { type ImageReport, isStoredImage, type Job, type NodeImage, REVISION_META } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
 import { nowText } from "../../formatting.js";

@@ -179,7 +179,8 @@ async function revertSchedules(
   number: number,
 ): Promise<void> {
   const { api } = invocation;
-  const { releaseOf, REVISION_META } = await import("@steppe/compose");
+  const { releaseOf } = await import("@steppe/compose");
+  const { REVISION_META } = await import("@steppe/structs");
   const target = versions.find(({ Version }) => Version === number);
   const revisions = (target && releaseOf(versions, target)?.Schedules) ?? {};
   for (const row of schedules) {

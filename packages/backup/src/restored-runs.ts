@@ -1,0 +1,87 @@
+// A restore of the state does not undo what a Compose migration or launch has done, and does not end one at once.
+import { jobKey, type ReadView, storedForm } from "@steppe/state";
+import {
+  type Allocation,
+  AllocDesiredStatus,
+  clientTerminal,
+  FINISHED_REVISION_META,
+  isComposeRun,
+  isExclusiveRun,
+  type Job,
+  REVISION_META,
+  runOutcome,
+} from "@steppe/structs";
+
+import type { AddedRow } from "./restored-rows.js";
+
+const STOP_DESCRIPTION = "alloc is not in the restored snapshot";
+
+/** What the snapshot knows of runs. */
+export interface SavedRuns {
+  /** Those of the services that run once. */
+  readonly jobs: readonly Job[];
+  readonly allocationIDs: ReadonlySet<string>;
+  readonly namespaces: ReadonlySet<string>;
+}
+
+export function* savedRuns(saved: ReadView): Generator<void, SavedRuns> {
+  const [jobs, allocationIDs] = [[] as Job[], new Set<string>()];
+  let count = 0;
+  for (const table of ["jobs", "allocJobs"] as const)
+    for (const job of saved.scan(table)) {
+      if (++count % 1024 === 0) yield;
+      if (!isComposeRun(job)) continue;
+      if (table === "jobs" && !job.Periodic && !job.ParentID) jobs.push(job);
+      for (const { ID } of allocationsOf(saved, job)) allocationIDs.add(ID);
+    }
+  return { jobs, allocationIDs, namespaces: new Set([...saved.scan("namespaces")].map(({ Name }) => Name)) };
+}
+
+const allocationsOf = (view: ReadView, { Namespace, ID }: Job): Allocation[] =>
+  view.byIndex("allocations", "byJob", jobKey(Namespace, ID));
+
+/** The rows that follow those of the cluster's own snapshot. Of two rows with one key, the later one counts. */
+export const restoredRunRows = (live: ReadView, saved: SavedRuns): AddedRow[] => [
+  ...saved.jobs.flatMap((job) => withFinishedRevision(live, job)),
+  ...unendedRuns(live)
+    .filter(({ ID, Namespace }) => !saved.allocationIDs.has(ID) && saved.namespaces.has(Namespace))
+    .flatMap(asStopped),
+];
+
+/** The job itself stays as it was saved, because its later version needs variables that the snapshot lacks. */
+function withFinishedRevision(live: ReadView, saved: Job): AddedRow[] {
+  const job = live.get("jobs", jobKey(saved.Namespace, saved.ID));
+  if (!job || job.Stop) return [];
+  const own = allocationsOf(live, job).filter(
+    ({ Job: { CreateIndex, Version } }) => CreateIndex === job.CreateIndex && Version === job.Version,
+  );
+  const isNews = job.JobModifyIndex !== saved.JobModifyIndex || job.Status !== saved.Status;
+  const finished = isNews && runOutcome(job, own).status === "complete" ? job.Meta?.[REVISION_META] : undefined;
+  const revision = job.Meta?.[FINISHED_REVISION_META] ?? finished;
+  if (revision === undefined) return [];
+  return [{ table: "jobs", row: { ...saved, Meta: { ...saved.Meta, [FINISHED_REVISION_META]: revision } } }];
+}
+
+function unendedRuns(live: ReadView): Allocation[] {
+  const jobs = [...live.scan("jobs"), ...live.scan("allocJobs")].filter(isComposeRun);
+  const all = new Map(jobs.flatMap((job) => allocationsOf(live, job)).map((alloc) => [alloc.ID, alloc]));
+  return [...all.values()].filter((alloc) => !clientTerminal(alloc) && isExclusiveRun(alloc));
+}
+
+/**
+ * The run holds back the next one until its node reports its end, like that of a purged job. Its job gets an identity
+ * of its own, because the restored job will use its version's number again.
+ */
+function asStopped(alloc: Allocation): AddedRow[] {
+  const reference = { CreateIndex: alloc.CreateIndex, Version: 0 };
+  const row = {
+    ...alloc,
+    DesiredStatus: AllocDesiredStatus.stop,
+    DesiredDescription: STOP_DESCRIPTION,
+    Job: reference,
+  };
+  return [
+    { table: "allocJobs", row: { ...alloc.Job, ...reference } },
+    { table: "allocations", row: storedForm("allocations", row) },
+  ];
+}
