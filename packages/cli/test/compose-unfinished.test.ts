@@ -33,11 +33,12 @@ const schedule = (compose_revision: string, Stop = false) => ({
   Stop,
 });
 
-function compose(line: string, Versions: object[], report?: object) {
+function compose(line: string, Versions: object[], report?: object, deployments: object[] = []) {
   const responses = {
     "/v1/jobs": [Versions[0], report].filter(Boolean),
     "/v1/job/shop": Versions[0],
     "/v1/job/shop/versions": { Versions },
+    "/v1/job/shop/deployments": deployments,
     [`/v1/job/${REPORT}`]: report,
   };
   const agent: RequestListener = ({ url = "" }, response) => {
@@ -109,4 +110,17 @@ test.each([
   };
   const { code, err } = await answeredCall(agent, ["job", "start", "-detach", "shop"], 200);
   expect([code, err]).toEqual([0, expect.stringMatching(text)]);
+});
+
+test.each([
+  ["has ended without a service that is down", "cancelled", "Finished, except for store", "healthy in part"],
+  ["was cancelled for another reason", "cancelled", "Cancelled due to newer version of job", "unfinished"],
+  ["goes on", "running", "", "unfinished"],
+])("the status of a new count whose deployment %s", async (_, Status, StatusDescription, expected) => {
+  const before = release(0, { ComposeRelease: {} });
+  const scaled = { ...before, Version: 1, Stable: false, TaskGroups: [{ ...before.TaskGroups[0], Count: 2 }] };
+  const { out } = await compose("releases", [scaled, before], undefined, [
+    { JobVersion: 1, Status, StatusDescription },
+  ]);
+  expect(out).toContain(`${expected}, current, scaling`);
 });

@@ -70,6 +70,8 @@ export interface ObservedJob {
   readonly evaluations: readonly Evaluation[];
 }
 
+export type History = Pick<ObservedJob, "versions" | "deployments">;
+
 /** A setting of a database's task, such as POSTGRES_PASSWORD, that differs between two versions. */
 export interface PasswordChange {
   readonly group: string;

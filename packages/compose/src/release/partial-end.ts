@@ -5,10 +5,8 @@ import { findGroup, hasEndedInPart, type Job, type TaskGroup } from "@steppe/str
 
 import { copiesOf, deploymentOf, hasPassed, isAway, lacksCopies } from "./copies.js";
 import { isSameGroup, namesOf } from "./groups.js";
-import type { ObservedJob } from "./model.js";
+import type { History, ObservedJob } from "./model.js";
 import { isAcceptance, isScaling } from "./releases.js";
-
-type History = Pick<ObservedJob, "versions" | "deployments">;
 
 /** Whether the current version is of a kind that can end in part. A new count has no command that accepts it. */
 export function canEndInPart(main: History): boolean {

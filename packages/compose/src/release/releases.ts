@@ -1,7 +1,9 @@
 // Reads a project's releases from the kept versions of its main job. `versions` begin with the current one.
-import { type ComposeRelease, deepEqual, findGroup, type Job, REVISION_META } from "@steppe/structs";
+import { type ComposeRelease, deepEqual, findGroup, hasEndedInPart, type Job, REVISION_META } from "@steppe/structs";
 
+import { deploymentOf } from "./copies.js";
 import { areSameGroups, hasAutoRevert, isSameGroup, namesOf, withOtherTasks } from "./groups.js";
+import type { DeploymentRow } from "./model.js";
 
 export interface PastRelease {
   readonly version: Job;
@@ -90,23 +92,30 @@ export function isScaling(version: Job, before: Job | undefined): boolean {
   return areSameGroups(uncounted(version), uncounted(before)) && deepEqual(schedules(version), schedules(before));
 }
 
-export function releasesOf(versions: readonly Job[]): PastRelease[] {
+/** Only `deployments` show that a new count, or an acceptance whose first version is dropped, is healthy in part. */
+export function releasesOf(versions: readonly Job[], deployments: readonly DeploymentRow[] = []): PastRelease[] {
   return versions.flatMap((version): PastRelease[] => {
     const next = numbered(versions, version.Version + 1);
     if (version.Stop || isPartial(version, next) || isAcceptance(next, version)) return [];
     const first = firstVersionOf(versions, version);
     const before = numbered(versions, first.Version - 1);
-    const outcome = outcomeOf(version, first, next);
+    const outcome = outcomeOf(version, first, next, deploymentOf({ deployments }, version));
     const failed = failedReleaseOf(versions, version);
     const notReverted = failed ? notRevertedOf(versions, version, failed) : [];
     return [{ version, first, outcome, revertOf: failed?.Version, notReverted, isScaling: isScaling(first, before) }];
   });
 }
 
-function outcomeOf(version: Job, first: Job, next: Job | undefined): PastRelease["outcome"] {
+function outcomeOf(
+  version: Job,
+  first: Job,
+  next: Job | undefined,
+  deployment: DeploymentRow | undefined,
+): PastRelease["outcome"] {
   if (version.Stable || first.Stable) return "healthy";
   if (first !== version) return "healthy in part";
-  return isRevert(next, version) ? "reverted" : "unfinished";
+  if (isRevert(next, version)) return "reverted";
+  return hasEndedInPart(deployment) ? "healthy in part" : "unfinished";
 }
 
 function notRevertedOf(versions: readonly Job[], version: Job, failed: Job): string[] {

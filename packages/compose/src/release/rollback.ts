@@ -27,7 +27,7 @@ import {
   volumesOf,
   withSharedVolumes,
 } from "./groups.js";
-import { NO_NODE, type Observed, type Wanted } from "./model.js";
+import { type History, NO_NODE, type Observed, type Wanted } from "./model.js";
 import { isRecord } from "./one-shots.js";
 import { firstVersionOf, releaseOf, releasesOf, rollbackTargetOf } from "./releases.js";
 import { registeredPlaces, registeredServer } from "./storage-places.js";
@@ -59,7 +59,8 @@ const USE_FILE = "Run the file of that release instead";
 
 export function planRollback(request: RollbackRequest, known: Known): Rollback {
   const { project, keeps } = request;
-  const versions = known.jobs.get(project)?.versions ?? [];
+  const { versions = [], deployments = [] } = known.jobs.get(project) ?? {};
+  const history = { versions, deployments };
   const [current] = versions;
   if (!current || current.Stop) return { refusal: `the project "${project}" does not run. ${USE_FILE}` };
   const scheduled = [
@@ -69,7 +70,7 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
   const names = [...new Set([...namesOf(current.TaskGroups), ...scheduled.map((id) => serviceOf(id, project))])];
   const unknown = keeps.find((name) => !names.includes(name));
   if (unknown) return { refusal: `-keep needs one of ${names.join(", ")}, not "${unknown}"` };
-  const target = chooseTarget(versions, current, request.version);
+  const target = chooseTarget(history, current, request.version);
   const migration = request.version === undefined ? laterMigration(known, current) : undefined;
   if (migration) return { refusal: `the last release has ended at "${migration}". ${NAME_ONE}` };
   if (typeof target === "string") return { refusal: `${target}. ${NAME_ONE}` };
@@ -111,7 +112,7 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
     return {
       refusal: `only ${namesOf(staying).join(", ")} ${staying.length > 1 ? "differ" : "differs"} from release ${rollbackTo}, and a rollback leaves that as it is. ${USE_FILE}`,
     };
-  const hasNeverWorked = target !== current && !hasWorked(versions, target);
+  const hasNeverWorked = target !== current && !hasWorked(history, target);
   const lines = [
     ...(hasNeverWorked && changed.length > 0 ? [`Release ${target.Version} has never been healthy`] : []),
     ...changed.map((group) => `${group.Name} returns to ${imagesOf(group).join(", ")}`),
@@ -146,7 +147,8 @@ function laterMigration({ jobs }: Known, current: Job): string | undefined {
 }
 
 /** The version, or why there is none. Without a number, a repeated command never goes further back. */
-function chooseTarget(versions: readonly Job[], current: Job, number: number | undefined): Job | string {
+function chooseTarget(history: History, current: Job, number: number | undefined): Job | string {
+  const { versions } = history;
   const releases = releasesOf(versions);
   if (number !== undefined) {
     const release = releases.find(({ version, first }) => version.Version === number || first.Version === number);
@@ -160,7 +162,7 @@ function chooseTarget(versions: readonly Job[], current: Job, number: number | u
     ({ version, outcome }) => outcome !== "reverted" && !isSameRelease(versions, version, current),
   )?.version;
   if (previous === undefined) return "no earlier release is kept";
-  return hasWorked(versions, previous) ? previous : `release ${previous.Version} has never been healthy`;
+  return hasWorked(history, previous) ? previous : `release ${previous.Version} has never been healthy`;
 }
 
 /** Whether a rollback from one version to the other would change nothing. */
@@ -172,8 +174,8 @@ function isSameRelease(versions: readonly Job[], version: Job, other: Job): bool
 }
 
 /** A revert or a new count never becomes stable while a node is down, but it repeats a release that has worked. */
-const hasWorked = (versions: readonly Job[], target: Job): boolean =>
-  releasesOf(versions).some(
+const hasWorked = ({ versions, deployments }: History, target: Job): boolean =>
+  releasesOf(versions, deployments).some(
     ({ version, outcome }) =>
       (outcome === "healthy" || outcome === "healthy in part") && isSameRelease(versions, version, target),
   );

@@ -1,6 +1,6 @@
 import { hasSlot, lostWithNode, wasDrainedInOutage } from "@steppe/scheduler";
 import { NS_PER_MS, NS_PER_SECOND } from "@steppe/shared";
-import { hasTaggedVersion, isUnchangedCopy, jobFinished, jobKey, type ReadView } from "@steppe/state";
+import { hasTaggedVersion, isUnchangedCopy, jobFinished, jobKey, type ReadView, versionKey } from "@steppe/state";
 import {
   AllocClientStatus,
   type Allocation,
@@ -11,6 +11,7 @@ import {
   evalTerminal,
   type Evaluation,
   findGroup,
+  hasEndedInPart,
   isLostButMayRun,
   isUnreachableNode,
   type Job,
@@ -124,6 +125,11 @@ export function isGarbageDeployment(view: ReadView, deployment: Deployment, run:
   const isNewest = (): boolean =>
     view.byIndex("deployments", "byJob", key).every(({ CreateIndex }) => CreateIndex <= deployment.CreateIndex);
   if (isOfCurrentVersion && isNewest()) return false;
+  // Nothing else records that a version of a Compose project was healthy in part.
+  if (hasEndedInPart(deployment) && job?.CreateIndex === deployment.JobCreateIndex) {
+    const { Namespace, JobID, JobVersion } = deployment;
+    if (view.get("jobVersions", versionKey(Namespace, JobID, JobVersion))) return false;
+  }
   return view.byIndex("allocations", "byDeployment", deployment.ID).every(clientTerminal);
 }
 

@@ -46,9 +46,11 @@ export async function listReleases(invocation: Invocation): Promise<number> {
   const project = await findReleased(invocation);
   const id = mainJobOf(project);
   const versions = (await api.request("listJobVersions", { id })).Versions ?? [];
+  const deployments = await api.request("listJobDeployments", { id });
   const events = (await api.find("getJobTimeline", { id })) ?? [];
   const schedules = unreleasedSchedules(versions, project.rows);
-  const releases = releasesOf(versions).map(({ version, first, outcome, revertOf, notReverted, isScaling }) => ({
+  const past = releasesOf(versions, deployments);
+  const releases = past.map(({ version, first, outcome, revertOf, notReverted, isScaling }) => ({
     Release: version.Version,
     SubmitTime: version.SubmitTime,
     Author: events.find(({ Time, Submitter }) => Time === version.SubmitTime && Submitter)?.Submitter ?? "",
