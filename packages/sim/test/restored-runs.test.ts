@@ -83,6 +83,25 @@ describe("after a restore of the state", () => {
       expect(migrated(team)).toEqual(["1", "2", "2"]);
     }));
 
+  test.each(["migrate", "report"])(
+    "a %s that ran at the snapshot is not repeated by a node that has forgotten it",
+    (name) =>
+      withTeam(async (team) => {
+        const { site } = team;
+        await release(team, slow(FIRST, "report"));
+        if (name === "migrate") await startMigration(team, SECOND);
+        else await site.request("PUT", `/v1/job/${SCHEDULE}/periodic/force`).then(() => site.sleep(5000));
+        const last = runsOf(team, name).at(-1);
+        const restore = await saveState(team);
+        await site.sleep(330_000);
+        await site.nodes.agentOn(site.nodes.machineOf(last.nodeID)).allocations.collectAll();
+        await restore();
+        expect(site.view.get("jobs", `default\0${last.jobID}`).Status).toBe("dead");
+        if (name === "migrate") expect(await release(team, SECOND)).toBe(0);
+        expect(runsOf(team, name).at(-1) === last).toBe(true);
+      }),
+  );
+
   test.each(["migrate", "report"])("no second %s starts while one since the snapshot may still run", (name) =>
     withTeam(async (team) => {
       const { site } = team;

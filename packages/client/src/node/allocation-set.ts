@@ -13,8 +13,11 @@ import {
   AllocClientStatus,
   AllocDesiredStatus,
   clientTerminal,
+  hasStarted,
+  isExclusiveRun,
   predecessorsOf,
   serverTerminal,
+  type TaskState,
   terminalStatus,
 } from "@steppe/structs";
 
@@ -22,6 +25,7 @@ import { AllocationRunner, type RunnerContext } from "../runners/allocation-runn
 import { type Assignment, type AssignmentAdditions, isFull } from "../servers/assignment-batcher.js";
 import type { UpdateQueue } from "../servers/update-queue.js";
 import type { StoredAllocation } from "../state/state-store.js";
+import { unknownOutcome, withEvents } from "../tasks/task-events.js";
 import type { DeletedLogs } from "./deleted-logs.js";
 import { endedMs, hasKeptDisk, leavesDisk } from "./kept-disks.js";
 
@@ -133,6 +137,7 @@ export class AllocationSet {
         if (runner) runner.update(assignment);
         // There is nothing to run: the servers want the allocation stopped, or an earlier agent reported it terminal.
         else if (terminalStatus(assignment)) this.#ignored.set(assignment.ID, assignment.AllocModifyIndex);
+        else if (isExclusiveRun(assignment) && hasStarted(assignment)) this.#refuseRepetition(assignment);
         else created.push(assignment);
       }
       for (const field of ["DiskReleased", "ConfinedFrom", "AwaitedAllocation", "NamespaceIndex"] as const)
@@ -249,6 +254,16 @@ export class AllocationSet {
     logger.error("cannot start an allocation: the disk is full", { allocation: ID });
     const ClientDescription = "Not started: the disk of the node is full";
     this.#queue.add(ID, () => ({ ID, ClientStatus: AllocClientStatus.failed, ClientDescription, TaskStates: null }));
+  }
+
+  /** A run that has started, and that this node has no record of, may have finished: a restore assigns it again. */
+  #refuseRepetition({ ID, AllocModifyIndex, TaskStates: states }: Allocation): void {
+    this.#ignored.set(ID, AllocModifyIndex);
+    const end = (state: TaskState): TaskState =>
+      withEvents({ ...state, State: "dead", Failed: true }, [unknownOutcome()], this.#clock);
+    const TaskStates = Object.fromEntries(Object.entries(states ?? {}).map(([name, state]) => [name, end(state)]));
+    const ClientDescription = "The node has no record of this run, and does not repeat it";
+    this.#queue.add(ID, () => ({ ID, ClientStatus: AllocClientStatus.failed, ClientDescription, TaskStates }));
   }
 
   #start(runner: AllocationRunner): void {
@@ -392,8 +407,8 @@ export class AllocationSet {
     this.#saveSoon();
     try {
       await runner.directory.destroy();
-      const hasStarted = [...runner.tasks.values()].some(({ state }) => state.StartedAt);
-      if (hasStarted) await this.#deletedLogs?.record(runner.allocation, endedMs(runner) || this.#clock.nowMs());
+      const hasRun = [...runner.tasks.values()].some(({ state }) => state.StartedAt);
+      if (hasRun) await this.#deletedLogs?.record(runner.allocation, endedMs(runner) || this.#clock.nowMs());
     } catch (error) {
       this.#context.logger.warn("cannot remove an allocation's directory", { allocation: runner.id, error });
     }
