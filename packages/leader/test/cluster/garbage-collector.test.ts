@@ -300,20 +300,6 @@ describe("deployments", () => {
     expect([cluster.store.count("deployments"), cluster.allocs(job).length]).toEqual([1, 1]);
   });
 
-  test("one that has ended in part stays for as long as its version", async () => {
-    const job = run({ group });
-    const update = { DeploymentID: newest(), Status: "cancelled", StatusDescription: "Finished, except for db" };
-    cluster.apply("deploymentStatusUpdate", { update });
-    cluster.report(first(job), "complete");
-    for (let count = 2; count <= 8; count++) {
-      await gc();
-      expect(cluster.store.get("deployments", update.DeploymentID)).toBeDefined();
-      run({ group, count });
-    }
-    await gc();
-    expect(cluster.store.get("deployments", update.DeploymentID)).toBeUndefined();
-  });
-
   test("a failed one goes on holding back its version", async () => {
     const job = run({ count: 3, group });
     const good = cluster.allocs(job);

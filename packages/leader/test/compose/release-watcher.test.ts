@@ -2,6 +2,7 @@ import { afterEach, beforeEach, expect, test } from "@jest/globals";
 import type { Allocation, Job } from "@steppe/structs";
 
 import { ManualClock } from "../../../shared/test/manual-clock.js";
+import { isGarbageDeployment } from "../../src/cluster/garbage.js";
 import { LeaderLoops } from "../../src/leader-loops.js";
 import { makeJob, TestLeader } from "../fixtures.js";
 
@@ -57,7 +58,22 @@ test("the deployment of a release that is healthy in part ends, and does not mak
   expect(leader.state.get("jobs", "default\0web")?.Stable).toBe(false);
 });
 
-test("so does that of a new count after it, once the new copies are healthy", async () => {
+test("the collector keeps that deployment for as long as its version", async () => {
+  await releaseInPart();
+  const ended = latest();
+  const isGarbage = (deployment) =>
+    isGarbageDeployment(leader.state, deployment, { thresholds: { deploymentMs: 0 }, nowMs: clock.nowMs() });
+  for (let api = 3; api <= 9; api++) {
+    expect(isGarbage(ended)).toBe(false);
+    await run(project({ api }), "api", "web");
+    const stopped = [...leader.state.scan("allocations")].filter(({ DesiredStatus }) => DesiredStatus === "stop");
+    leader.report(stopped, "complete");
+    expect(isGarbage({ ...ended, StatusDescription: "" })).toBe(true);
+  }
+  expect(isGarbage(ended)).toBe(true);
+});
+
+test("the deployment of a new count after it ends too, once the new copies are healthy", async () => {
   await releaseInPart();
   await run(project({ api: 2, apiCount: 2 }));
   expect(latest()).toMatchObject({ JobVersion: 3, Status: "running" });
