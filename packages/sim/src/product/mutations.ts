@@ -399,9 +399,9 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   {
     name: "prohibit_overlap overlooks a pending child",
     needs: ["report", "cordonAll"],
-    file: "packages/leader/src/jobs/periodic-dispatcher.ts",
-    before: "child.Status !== JobStatus.dead",
-    after: "child.Status === JobStatus.running",
+    file: "packages/leader/src/jobs/exclusive-runs.ts",
+    before: "Status !== JobStatus.dead",
+    after: "Status === JobStatus.running",
   },
   {
     name: "the collector forgets finished batch work",
