@@ -11,7 +11,7 @@ export type { Location, Problem } from "./model/problems.js";
 export type { Project } from "./model/project.js";
 export { groupsOf, nodeOf } from "./release/groups.js";
 export { loginOf } from "./release/logins.js";
-export { asRecord, isRecord } from "./release/one-shots.js";
+export { asRunRecord } from "./release/one-shots.js";
 export {
   type Decision,
   type DryRun,

@@ -86,6 +86,7 @@ unlessMissing(missingForDockerMachine).describe("a migration that ends and is pr
     expect(await run("third").outcome).toMatchObject({ code: 0 });
     expect(await machine.begin("job plan compose.yaml", { RELEASE: "third" }).outcome).toMatchObject({ code: 0 });
     expect(runsOf("third")).toBe(1);
+    expect((await machine.steppe("job status shop-migrate")).output).toMatch(/^Health += complete/m);
     expect(await machine.steppe("compose run -T -p shop migrate true")).toMatchObject({ code: 0 });
   });
 });

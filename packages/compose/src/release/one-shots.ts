@@ -5,6 +5,7 @@ import {
   FINISHED_REVISION_META,
   hasSucceeded,
   isExclusiveRun,
+  isRunRecord,
   type Job,
   ONE_OFF_META,
   RESOURCE_WAIT_EVENT,
@@ -128,13 +129,10 @@ function endAtUnknown(situation: Situation, { service, job }: OneShot): Step {
 }
 
 /** A version without a copy records that the work is done. It is complete at once, also for earlier releases. */
-export const asRecord = (job: JobToRegister): JobToRegister => ({
+export const asRunRecord = (job: JobToRegister): JobToRegister => ({
   ...job,
   TaskGroups: job.TaskGroups.map((group) => ({ ...group, Count: 0 })),
 });
-
-export const isRecord = ({ Type, TaskGroups }: Job): boolean =>
-  Type === "batch" && TaskGroups.every(({ Count }) => Count === 0);
 
 /** Without `isAwaited`, the stage ends when the job is registered. */
 export const runOnce =
@@ -152,7 +150,7 @@ export const runOnce =
     // A registration whose outcome is unknown is sent again only while the job shows that it has not happened.
     if (own.followed === undefined && (hasRun || last.status === "due") && (own.sent?.index ?? index) === index) {
       const next = nextAttempt(oneShot, last);
-      own.sent = { index, job: hasRun ? asRecord(next) : next };
+      own.sent = { index, job: hasRun ? asRunRecord(next) : next };
       const summary = hasRun ? `Record that ${service} has run` : `Run ${service} as job "${job.ID}"`;
       return { kind: "register", ...own.sent, variables, summary };
     }
@@ -160,7 +158,7 @@ export const runOnce =
       own.hasKeptRecord = true;
       return { kind: "keepRecord", jobID: job.ID };
     }
-    if (last.job && last.status === "complete" && isRecord(last.job))
+    if (last.job && last.status === "complete" && isRunRecord(last.job))
       return void situation.say("heading", `${service} is recorded as run`);
     const isOld = own.followed === undefined && own.sent === undefined && last.status === "complete";
     if (own.followed === undefined)

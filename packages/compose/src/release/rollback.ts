@@ -4,6 +4,7 @@ import {
   deepEqual,
   findGroup,
   hasSucceeded,
+  isRunRecord,
   type Job,
   ONE_OFF_META,
   REVISION_META,
@@ -28,7 +29,6 @@ import {
   withSharedVolumes,
 } from "./groups.js";
 import { type History, NO_NODE, type Observed, type Wanted } from "./model.js";
-import { isRecord } from "./one-shots.js";
 import { firstVersionOf, releaseOf, releasesOf, rollbackTargetOf } from "./releases.js";
 import { registeredPlaces, registeredServer } from "./storage-places.js";
 
@@ -139,7 +139,7 @@ function storageNodeOf(group: TaskGroup): string | undefined {
 function laterMigration({ jobs }: Known, current: Job): string | undefined {
   const images = current.TaskGroups.flatMap(imageSettingsOf);
   return [...jobs.values()].find(({ versions: [job], allocations }) => {
-    if (!job || job.Periodic || job.Meta?.[ONE_OFF_META] || isRecord(job)) return false;
+    if (!job || job.Periodic || job.Meta?.[ONE_OFF_META] || isRunRecord(job)) return false;
     if (job.JobModifyIndex <= current.JobModifyIndex) return false;
     const isNewer = job.TaskGroups.flatMap(imageSettingsOf).some((each) => !images.includes(each));
     return isNewer && !allocations.some((each) => each.JobVersion === job.Version && hasSucceeded(each));

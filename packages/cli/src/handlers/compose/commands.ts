@@ -1,6 +1,7 @@
 // `job run`, `job plan` and `job validate` for a Compose file.
 import type { ResponseOf } from "@steppe/api";
 import {
+  asRunRecord,
   foreignJobReason,
   jobsOf,
   missingVolumes,
@@ -8,11 +9,10 @@ import {
   type ProjectJob,
   rehearse,
   RISKS,
-  asRecord,
-  isRecord,
   type Step,
 } from "@steppe/compose";
 import { errorMessage, StatusError } from "@steppe/shared";
+import { isRunRecord } from "@steppe/structs";
 
 import { errorLine, errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
@@ -54,7 +54,7 @@ function finalVersion(each: ProjectJob, steps: readonly Step[], observer: Observ
   const Disconnect = current.TaskGroups[0]?.Disconnect;
   const TaskGroups = each.job.TaskGroups?.map((group) => (group.Disconnect ? { ...group, Disconnect } : group));
   const job = { ...each.job, TaskGroups, Meta: current.Meta ?? each.job.Meta };
-  return isRecord(current) ? asRecord(job) : job;
+  return isRunRecord(current) ? asRunRecord(job) : job;
 }
 
 /** Prints one JSON document for each job, and says what they still lack in the cluster. */

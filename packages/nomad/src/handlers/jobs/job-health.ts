@@ -11,6 +11,7 @@ import {
   type Evaluation,
   failureReason,
   isServing,
+  isRunRecord,
   type Job,
   type JobHealth,
   JobHealthState,
@@ -177,6 +178,7 @@ const retriesOf = (alloc: Allocation): number => restartsOf(alloc) + (alloc.Resc
 function ended(facts: Findings): Finding | undefined {
   const { job, allocations, current, failure, deployment } = facts;
   if (current.some((alloc) => !clientTerminal(alloc) || willBeRescheduled(facts, alloc))) return undefined;
+  if (isRunRecord(job)) return [JobHealthState.complete, ""];
   const failed = current.filter((alloc) => alloc.ClientStatus !== "complete");
   if (failed.length > 0 && (job.Status === "dead" || job.Type === JobType.service || job.Type === JobType.system))
     return [JobHealthState.failed, failure?.Message ?? `${failed[0]?.Name} is ${failed[0]?.ClientStatus}`];

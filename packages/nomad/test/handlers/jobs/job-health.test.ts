@@ -40,6 +40,13 @@ const deployment = (Status: string, group: object = {}): Deployment =>
 const ended = (seconds: number, ExitCode = 1) => event("Terminated", seconds, { ExitCode });
 
 describe("how a job is", () => {
+  test("a migration that is recorded as run is complete, although its last allocation has failed", () => {
+    const migration = job({ Type: "batch", Status: "dead", Meta: { compose_project: "shop" } });
+    const record = { ...migration, Version: 4, TaskGroups: [{ ...migration.TaskGroups[0], Count: 0 }] };
+    const allocations = [allocation("failed", 0, [ended(30)], { Job: migration })];
+    expect([migration, record].map((job) => state({ job, allocations })[0])).toEqual(["failed", "complete"]);
+  });
+
   test("a copy that has outlived its replacement counts, and not twice while both run", () => {
     const old = allocation("running", 0, [], { NextAllocation: "a2" });
     for (const [ClientStatus, DesiredStatus] of [

@@ -66,6 +66,10 @@ export function clientStopTimes(group: TaskGroup | undefined): ClientStopTimes |
 export const isComposeRun = ({ Type, Meta }: Pick<Job, "Type" | "Meta">): boolean =>
   Type === JobType.batch && Meta?.[PROJECT_META] !== undefined;
 
+/** Whether this version of a Compose service's job has no copy, and only records that its work is done. */
+export const isRunRecord = (job: Pick<Job, "Type" | "Meta" | "TaskGroups">): boolean =>
+  isComposeRun(job) && job.TaskGroups.every(({ Count }) => Count === 0);
+
 /**
  * Whether the allocation is a Compose migration, a launch of a Compose schedule, or a one-off command of either. Two of
  * these at once can damage data, so one counts as running until its node reports its end or is removed, and it is never
