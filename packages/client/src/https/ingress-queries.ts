@@ -32,7 +32,7 @@ export class IngressQueries {
 
   /** Whether the servers refuse the routes, because they have removed the node or given up its proxy. */
   isRefused(): boolean {
-    return /^Unexpected response code: 40[34]/.test(this.#queries.failureOf(this.#routes));
+    return [403, 404].some((status) => this.#queries.hasFailedWith(this.#routes, status));
   }
 
   /** Why a part is missing, unless it is only still being read. */

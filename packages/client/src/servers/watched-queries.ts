@@ -37,7 +37,8 @@ interface Watch {
   value: unknown;
   /** The response as JSON, to ignore a new index with the same content. */
   text: string;
-  failure: string;
+  /** Why the last request has failed, if it has. */
+  error?: unknown;
 }
 
 /** `loading`: a first response, and others are still missing. `loaded`: the last of them. `update`: a later one. */
@@ -75,7 +76,7 @@ export class WatchedQueries {
   read(dependency: Dependency): { known: boolean; value: unknown } {
     let watched = this.#watched.get(dependency.path);
     if (watched === undefined) {
-      watched = { dependency, stop: new AbortController(), known: false, value: null, text: "", failure: "" };
+      watched = { dependency, stop: new AbortController(), known: false, value: null, text: "" };
       this.#watched.set(dependency.path, watched);
       this.#unknown.add(watched);
       inBackground(this.#watch(watched));
@@ -85,7 +86,13 @@ export class WatchedQueries {
 
   /** The last error for a dependency, or "". */
   failureOf(dependency: Dependency): string {
-    return this.#watched.get(dependency.path)?.failure ?? "";
+    const error = this.#watched.get(dependency.path)?.error;
+    return error === undefined ? "" : errorMessage(error);
+  }
+
+  /** Whether a server has responded to the last request for a dependency with this error status. */
+  hasFailedWith(dependency: Dependency, status: number): boolean {
+    return hasStatus(this.#watched.get(dependency.path)?.error, status);
   }
 
   /** Stops watching all other paths. */
@@ -134,9 +141,9 @@ export class WatchedQueries {
         if (hasStatus(error, 403)) this.#options.onDenied?.();
         // A missing key yields null. A 404 error has no index, and means that the server's Consul API is disabled.
         const absent = hasStatus(error, 404) && dependency.path.startsWith(CONSUL_PREFIX);
-        watched.failure = errorMessage(absent ? errors.consulAbsent({}, error) : error);
+        watched.error = absent ? errors.consulAbsent({}, error) : error;
         if (watched.known && isDenial(error) && ++denials === DENIALS_MIN) this.#options.onAccessLost?.(dependency);
-        logger.debug("watched data cannot be read", { what: dependency.label, error: watched.failure });
+        logger.debug("watched data cannot be read", { what: dependency.label, error: errorMessage(watched.error) });
         await pause(clock, retry.nextMs(), stop.signal);
       }
     }
@@ -144,7 +151,7 @@ export class WatchedQueries {
 
   #store(watched: Watch, value: unknown): void {
     const text = JSON.stringify(value);
-    watched.failure = "";
+    watched.error = undefined;
     if (watched.known && watched.text === text) return;
     watched.known = true;
     watched.value = value;
