@@ -1,9 +1,9 @@
 // What the agent and the standby send each other. Only `Handover` goes from one release to another.
 import type { PortableTls } from "@steppe/api";
-import type { TaskOwner } from "@steppe/linux";
 import type { NetworkEntry } from "@steppe/structs";
 
 import type { WantedSetup } from "../cluster-network/node-setup.js";
+import type { ProxyPlace } from "../https/proxy-directory.js";
 
 export const MESSAGE_CHARACTERS_MAX = 64 * 1024 * 1024;
 
@@ -25,13 +25,8 @@ export interface Access {
 }
 
 /** One proxy of the ingress. */
-export interface ProxyOrders {
+export interface ProxyOrders extends ProxyPlace {
   readonly kind: "proxy";
-  /** The allocation's directory, and the proxy's files in it. */
-  readonly root: string;
-  readonly directory: string;
-  readonly mode: number;
-  readonly owner: TaskOwner | undefined;
   /** What the proxy's configuration names. */
   readonly configured: readonly string[];
   readonly routeSets: readonly (readonly string[])[];

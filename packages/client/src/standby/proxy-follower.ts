@@ -1,11 +1,11 @@
 import { existsSync } from "node:fs";
 import * as path from "node:path";
 
-import { writeTaskFile } from "@steppe/linux";
 import { INGRESS_CONFIGURATION_FILE } from "@steppe/structs";
 
 import { DeadInstances } from "../https/dead-instances.js";
 import { IngressQueries } from "../https/ingress-queries.js";
+import { ProxyDirectory } from "../https/proxy-directory.js";
 import { FILES, routeFiles } from "../https/proxy-files.js";
 import type { Follower, FollowerContext } from "./follower.js";
 import type { Handover, ProxyOrders } from "./messages.js";
@@ -15,7 +15,7 @@ export class ProxyFollower implements Follower {
   readonly #orders: ProxyOrders;
   readonly #queries: IngressQueries;
   readonly #dead = new DeadInstances();
-  readonly #written = new Map<string, string>();
+  readonly #files = new ProxyDirectory(() => Promise.resolve(this.#orders));
 
   constructor(orders: ProxyOrders, context: FollowerContext) {
     this.#orders = orders;
@@ -30,9 +30,10 @@ export class ProxyFollower implements Follower {
     const { configured, routeSets } = this.#orders;
     const routes = this.#queries.routes();
     // A load balancer must not choose a proxy that no release reaches.
-    if (this.#queries.isRefused()) return await this.#write(new Map([[FILES.health, "503"]]));
+    if (this.#queries.isRefused()) return await this.#files.write(new Map([[FILES.health, "503"]]));
     if (!routes) return;
-    const write = (): Promise<void> => this.#write(routeFiles(routes, configured, this.#dead.addresses, routeSets));
+    const write = (): Promise<void> =>
+      this.#files.write(routeFiles(routes, configured, this.#dead.addresses, routeSets));
     await write();
     await this.#dead.probe(routes, write);
   }
@@ -40,14 +41,5 @@ export class ProxyFollower implements Follower {
   stop(): Promise<Handover> {
     this.#queries.stop();
     return Promise.resolve({});
-  }
-
-  async #write(files: ReadonlyMap<string, string>): Promise<void> {
-    const { root, directory, mode, owner } = this.#orders;
-    for (const [file, content] of files) {
-      if (this.#written.get(file) === content) continue;
-      await writeTaskFile({ root, path: path.join(directory, file), content, mode, owner });
-      this.#written.set(file, content);
-    }
   }
 }

@@ -1,11 +1,10 @@
 import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
-import { readdir, rm } from "node:fs/promises";
 import * as os from "node:os";
 import * as path from "node:path";
 import { isDeepStrictEqual } from "node:util";
 
-import { defaultRouteInterface, descriptorPath, makeDirectoryInside, writeTaskFile } from "@steppe/linux";
+import { defaultRouteInterface } from "@steppe/linux";
 import {
   INGRESS_CONFIGURATION_FILE,
   INGRESS_DIRECTORY,
@@ -18,6 +17,7 @@ import {
 
 import { DeadInstances } from "../../https/dead-instances.js";
 import { IngressQueries } from "../../https/ingress-queries.js";
+import { ProxyDirectory, type ProxyPlace } from "../../https/proxy-directory.js";
 import { certifiedDomains, configuredRoutes, FILES, routeSetsOf, servedFiles } from "../../https/proxy-files.js";
 import type { ProxyOrders } from "../../standby/messages.js";
 import type { RecordPart } from "../../state/task-records.js";
@@ -104,8 +104,7 @@ class HttpsHook implements TaskHook {
   #reloadAtMs: number | undefined;
   #routes: IngressRoutes = { Routes: [] };
   readonly #dead = new DeadInstances();
-  /** The contents that this agent has written, by path. */
-  readonly #written = new Map<string, string>();
+  readonly #files = new ProxyDirectory(() => this.#place());
   #configuration: { readonly of: Given; readonly text: string; readonly sinceMs: number } | undefined;
 
   constructor(node: NodeContext, context: TaskContext, active: Set<HttpsHook>, handover: Handover, ports: PortSwitch) {
@@ -125,8 +124,7 @@ class HttpsHook implements TaskHook {
     this.#endHandovers = node.standby.onHandover(() => {
       // The standby has written newer routes than this agent has read.
       this.#queries.stop();
-      for (const file of this.#written.keys())
-        if (file === FILES.health || file.startsWith(FILES.route(""))) this.#written.delete(file);
+      this.#files.distrust();
       onChange();
     });
   }
@@ -186,16 +184,16 @@ class HttpsHook implements TaskHook {
     return this.#given.value?.addresses ?? [];
   }
 
-  /** No other user can reach the secrets directory of a container, whose own user only the image knows. */
-  get #mode(): number {
-    return this.#context.isolated ? 0o644 : 0o600;
+  async #place(): Promise<ProxyPlace> {
+    const { directory, isolated } = this.#context;
+    // No other user can reach the secrets directory of a container, whose own user only the image knows.
+    const mode = isolated ? 0o644 : 0o600;
+    return { root: directory.root, directory: this.#directory, mode, owner: await this.#context.owner() };
   }
 
   async #orderStandby(): Promise<void> {
-    const [{ root }, owner, given] = [this.#context.directory, await this.#context.owner(), this.#given.value];
-    if (!given?.routes) return;
-    const files = { root, directory: this.#directory, mode: this.#mode, owner };
-    this.#node.standby.order(this.#directory, { kind: "proxy", ...files, ...routesOfBoth(given) });
+    const [place, given] = [await this.#place(), this.#given.value];
+    if (given?.routes) this.#node.standby.order(this.#directory, { kind: "proxy", ...place, ...routesOfBoth(given) });
   }
 
   async #preparePorts(): Promise<void> {
@@ -222,7 +220,7 @@ class HttpsHook implements TaskHook {
     const before = this.#given.value;
     // The earlier agent may have ended before the reload of a configuration that does not drain.
     const isResumed =
-      !this.#written.has(INGRESS_CONFIGURATION_FILE) &&
+      !this.#files.hasWritten(INGRESS_CONFIGURATION_FILE) &&
       before?.former?.addresses.length === 0 &&
       !(await listensOn(this.#addresses));
     const given = await this.#record(routes, certificates);
@@ -234,7 +232,7 @@ class HttpsHook implements TaskHook {
     files.set(INGRESS_LOOPBACK_FILE, given.LoopbackCertificate).set(FILES.loopbackKey, given.LoopbackKey);
     const prepare = async (): Promise<void> => {
       if (given !== before) await this.#context.saveRecord().then(() => this.#orderStandby());
-      await this.#writeFiles(files);
+      await this.#files.write(files);
     };
     // New connections may wait from the start of a switch, so all slow steps come before it.
     const prepared = prepare();
@@ -242,9 +240,9 @@ class HttpsHook implements TaskHook {
     await prepared;
     if (!mayLoad) return;
     // The configuration is last, because it refers to the others.
-    await this.#writeFiles(new Map([[INGRESS_CONFIGURATION_FILE, this.#configurationText(given)]]));
-    await this.#removeOthers(FILES.certificate(""), files);
-    await this.#removeOthers(FILES.route(""), files);
+    await this.#files.write(new Map([[INGRESS_CONFIGURATION_FILE, this.#configurationText(given)]]));
+    await this.#files.removeOthers(FILES.certificate(""), files);
+    await this.#files.removeOthers(FILES.route(""), files);
   }
 
   /** Returns false while the reload is postponed. The proxy then gets only the other files. */
@@ -257,29 +255,6 @@ class HttpsHook implements TaskHook {
     }
     if (this.#reloadAtMs !== undefined) this.#context.ensureAgain(this, SWITCH_RETRY_MS);
     return this.#reloadAtMs === undefined;
-  }
-
-  async #writeFiles(files: ReadonlyMap<string, string>): Promise<void> {
-    const [{ root }, owner] = [this.#context.directory, await this.#context.owner()];
-    for (const [file, content] of files) {
-      if (this.#written.get(file) === content) continue;
-      await writeTaskFile({ root, path: path.join(this.#directory, file), content, mode: this.#mode, owner });
-      this.#written.set(file, content);
-    }
-  }
-
-  async #removeOthers(folder: string, files: ReadonlyMap<string, string>): Promise<void> {
-    // The proxy could have replaced the folder with a link to the node's own files.
-    const handle = await makeDirectoryInside(this.#context.directory.root, path.join(this.#directory, folder));
-    try {
-      for (const name of await readdir(descriptorPath(handle))) {
-        if (files.has(folder + name)) continue;
-        this.#written.delete(folder + name);
-        await rm(path.join(descriptorPath(handle), name), { force: true });
-      }
-    } finally {
-      await handle.close();
-    }
   }
 
   /** The next agent must arrive at the same configuration, or Caddy would reload. */
