@@ -84,6 +84,9 @@ async function startAgent({ clock = systemClock, socketFile = join(root, "socket
 
 const fileOf = (name: string): string => readFileSync(join(root, "ingress", name), "utf8");
 const routedTo = (addresses: string) => until(() => fileOf("routes/shop.test") === addresses, addresses);
+const standbys = () => listProcessesOf([root]).flatMap(({ pid, command }) => (command === "steppe-standby" ? pid : []));
+const oneStandby = (other?: number) =>
+  until(() => standbys().length === 1 && standbys()[0] !== other && standbys()[0], "one standby");
 const noProcess = () => until(() => listProcessesOf([root]).length === 0, "the standby's exit");
 
 test("follows the routes from the agent's exit until the next agent recalls it", async () => {
@@ -100,6 +103,39 @@ test("follows the routes from the agent's exit until the next agent recalls it",
   expect(second.handovers).toEqual([{}]);
   second.order("proxy", undefined);
   await noProcess();
+});
+
+test.each(["SIGKILL", "SIGTERM"])("is started again after %s while no agent runs", async (signal) => {
+  (await startAgent()).close();
+  await routedTo("233.252.0.1:80");
+  for (const address of ["233.252.0.2", "233.252.0.3"]) {
+    process.kill(await oneStandby(), signal);
+    list([address]);
+    await routedTo(`${address}:80`);
+  }
+  const next = await startAgent();
+  expect(next.handovers).toEqual([{}]);
+  next.order("proxy", undefined);
+  await noProcess();
+});
+
+test("stays away if the next agent has come between its kill and its restart", async () => {
+  (await startAgent()).close();
+  await routedTo("233.252.0.1:80");
+  process.kill(await oneStandby(), "SIGKILL");
+  (await startAgent()).order("proxy", undefined);
+  await noProcess();
+});
+
+test("is replaced by the agent if it, or its keeper, is killed beside that", async () => {
+  const agent = await startAgent();
+  const first = await oneStandby();
+  process.kill(first, "SIGKILL");
+  const second = await oneStandby(first);
+  process.kill(listProcessesOf([root]).find(({ command }) => command.includes("steppe-keeper")).pid, "SIGKILL");
+  await oneStandby(second);
+  agent.close();
+  await routedTo("233.252.0.1:80");
 });
 
 test("exits when the proxy's files are gone", async () => {
@@ -135,11 +171,11 @@ test("does the work of an agent that hangs, and is replaced when that continues"
   let hangs = false;
   const every = (ms, tick, options) => systemClock.every(ms, () => hangs || tick(), options);
   const agent = await startAgent({ clock: { ...systemClock, every } });
-  const [{ pid }] = await until(() => listProcessesOf([root]).length > 0 && listProcessesOf([root]), "the standby");
+  const pid = await oneStandby();
   hangs = true;
   await until(() => agent.handovers.length === 1, "the handover");
   hangs = false;
-  await until(() => listProcessesOf([root]).length === 1 && listProcessesOf([root])[0].pid !== pid, "another standby");
+  await oneStandby(pid);
 });
 
 test("is reported while it cannot start", async () => {

@@ -19,10 +19,10 @@ export function disableDebugger(): void {
  * LevelDB opens its files without close-on-exec. A program that has inherited them could write to the Raft log, and
  * would keep the space of deleted ones in use. Call this before the program opens a file itself.
  */
-export function closeInheritedFiles(): void {
+export function closeInheritedFiles(first = 3): void {
   const directory = process.platform === "linux" ? "/proc/self/fd" : "/dev/fd";
   for (const name of readdirSync(directory))
-    if (Number(name) > 2 && statSync(`${directory}/${name}`, { throwIfNoEntry: false })?.isFile())
+    if (Number(name) >= first && statSync(`${directory}/${name}`, { throwIfNoEntry: false })?.isFile())
       closeSync(Number(name));
 }
 

@@ -31,7 +31,6 @@ const PARSE_NOTHING = `
   client/src/network/run-program.ts
   client/src/runners/change-mode.ts
   client/src/runners/task-stop.ts
-  client/src/standby/standby.ts
   client/src/tasks/exec-in-task.ts
   controller/src/host-agent/process-runner.ts
   drivers/src/process/launch.ts

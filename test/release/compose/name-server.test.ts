@@ -89,6 +89,18 @@ unlessMissing(missing).describe("the name server at 127.0.0.11", () => {
     expect(failedLookups()).toEqual([]);
   });
 
+  test("is started again with its names while no agent runs", async () => {
+    await machine.killAgent();
+    for (const signal of ["SIGKILL", "SIGTERM"]) {
+      const pid = serverPid();
+      process.kill(pid, signal);
+      await until(() => ![NaN, pid].includes(serverPid()), "another process");
+      expect(failedLookups()).toEqual([]);
+    }
+    machine.startAgent();
+    await until(async () => (await machine.steppe("node status")).output.includes("ready"), "the agent");
+  });
+
   test("is in the list of problems while it cannot start", async () => {
     const isListed = async () =>
       (await machine.steppe("cluster health")).output.includes("name server of the containers");

@@ -1,13 +1,13 @@
 import { once } from "node:events";
-import { mkdir } from "node:fs/promises";
+import { mkdir, rm } from "node:fs/promises";
 import { connect, type Socket } from "node:net";
 import * as path from "node:path";
 
-import { systemClock } from "@steppe/shared";
+import { sleep, systemClock } from "@steppe/shared";
 import { findPackageFile } from "@steppe/shared/package-file";
 import { readMessages } from "@steppe/sidecar";
 
-import { startDetached, watchHeartbeats } from "./detached-process.js";
+import { keeperPrefix, startKept, watchHeartbeats } from "./detached-process.js";
 import {
   type Heartbeat,
   HEARTBEAT_INTERVAL_MS,
@@ -18,6 +18,8 @@ import {
 
 const RESPONSE_TIMEOUT_MS = 90_000;
 const MISSED_HEARTBEATS_MAX = { starting: 5, running: 5 };
+/** How long the agent waits for a keeper to start a killed process again. */
+const RESTART_WAIT = { attempts: 20, pauseMs: 100 };
 
 /** The agent's connection to the name server's process. */
 export class NameServerConnection {
@@ -44,7 +46,7 @@ export class NameServerConnection {
 
   /** Starts the process, unless an earlier agent has left one. */
   static async open(socketFile: string, onClose: () => void): Promise<NameServerConnection> {
-    return new NameServerConnection(await connectTo(socketFile).catch(() => startProcess(socketFile)), onClose);
+    return new NameServerConnection((await connectToEarlier(socketFile)) ?? (await startProcess(socketFile)), onClose);
   }
 
   /** Resolves when the process answers in the network. Calls for one network must not overlap. */
@@ -84,9 +86,25 @@ async function connectTo(socketFile: string): Promise<Socket> {
   return socket;
 }
 
+/** A killed process leaves its socket. The keeper's next one has the names, which it keeps if this agent dies too. */
+async function connectToEarlier(socketFile: string): Promise<Socket | undefined> {
+  for (let attempt = 0; attempt < RESTART_WAIT.attempts; attempt++) {
+    try {
+      return await connectTo(socketFile);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== "ECONNREFUSED") return undefined;
+    }
+    await sleep(systemClock, RESTART_WAIT.pauseMs);
+  }
+  // A process that the keeper starts even later exits without it.
+  await rm(socketFile, { force: true });
+  return undefined;
+}
+
 async function startProcess(socketFile: string): Promise<Socket> {
   await mkdir(path.dirname(socketFile), { recursive: true, mode: 0o700 });
-  const child = startDetached(findPackageFile("@steppe/client/name-server", import.meta.url), [socketFile], "/");
+  const program = findPackageFile("@steppe/client/name-server", import.meta.url);
+  const child = startKept(await keeperPrefix(), program, socketFile, "/");
   try {
     await new Promise((resolve, reject) => {
       child.on("error", reject).on("exit", (code) => reject(new Error(`its process has exited with ${code}`)));

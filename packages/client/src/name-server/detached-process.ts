@@ -1,21 +1,65 @@
-// Starts and watches a name server that outlives the agent: that of the containers, or that of an ingress proxy.
+// Starts and watches the processes that outlive the agent.
 import { type ChildProcessByStdio, spawn } from "node:child_process";
 import type { Readable, Writable } from "node:stream";
 
+import { closeDescriptors } from "@steppe/drivers";
 import { BACKGROUND, type Clock } from "@steppe/shared";
 import { HEARTBEAT_MS } from "@steppe/sidecar";
 
-export const startDetached = (
+import { PROGRAM_PATH } from "../network/run-program.js";
+
+export type DetachedProcess = ChildProcessByStdio<Writable, Readable, null>;
+
+/** The keeper prints this after each kill of its process. */
+export const KILLED = "killed";
+
+/**
+ * The keeper only waits, so it uses no processor time, and the OOM killer prefers its far larger process. Any other end
+ * than by SIGKILL or SIGTERM would repeat itself, and is left to the agent. The subshell takes the SIGPIPE of an agent
+ * that has exited. The two files are those of `KeptState`.
+ */
+const KEEPER = `PATH=${PROGRAM_PATH} file=$1.kept.$$
+shift
+command exec 3<>"$file.3" 4<>"$file.4" && rm "$file.3" "$file.4" || exit 1
+while :; do
+  "$@"
+  status=$?
+  case $status in 137 | 143) (echo ${KILLED}); sleep 0.2 ;; *) exit $status ;; esac
+done`;
+
+const nodeCommand = (program: string): string[] => [process.execPath, "--max-semi-space-size=1", program];
+
+const detach = ([file = "", ...args]: readonly string[], cwd: string, env = {}): DetachedProcess =>
+  spawn(file, args, { cwd, env, detached: true, stdio: ["pipe", "pipe", "ignore"] });
+
+export const startDetached = (program: string, args: readonly string[], cwd: string): DetachedProcess =>
+  detach([...nodeCommand(program), ...args], cwd);
+
+/** The command prefix for `startKept`, which keeps the files of the agent's databases from the shell. */
+export const keeperPrefix = async (): Promise<string[]> => [
+  ...(await closeDescriptors(3)),
+  ...["/bin/sh", "-c", 'eval "$KEEPER"', "steppe-keeper"],
+];
+
+/**
+ * Starts `node PROGRAM SOCKET` under a keeper: a shell that starts it again after a kill, with the same pipes, also
+ * while no agent runs. Returns the keeper, which leads the process group of both. Only the agent's user may be able to
+ * enter the socket's directory.
+ */
+export const startKept = (
+  prefix: readonly string[],
   program: string,
-  args: readonly string[],
+  socketFile: string,
   cwd: string,
-): ChildProcessByStdio<Writable, Readable, null> =>
-  spawn(process.execPath, ["--max-semi-space-size=1", program, ...args], {
-    cwd,
-    env: {},
-    detached: true,
-    stdio: ["pipe", "pipe", "ignore"],
-  });
+): DetachedProcess => detach([...prefix, socketFile, ...nodeCommand(program), socketFile], cwd, { KEEPER });
+
+export function killKept(keeper: DetachedProcess | undefined): void {
+  try {
+    if (keeper?.pid) process.kill(-keeper.pid, "SIGKILL");
+  } catch {
+    // Both have exited.
+  }
+}
 
 /** Calls `onStall` when too many heartbeats in a row are missing. Counting them ignores a pause of the agent. */
 export function watchHeartbeats(

@@ -27,7 +27,7 @@ interface Agent extends OwnRow {
   readonly logger: Logger;
 }
 
-/** The standby gets the agent's present credentials and servers, through a pipe and never through a file. */
+/** The standby gets the agent's present credentials and servers, through a pipe. No file with a name has them. */
 export function createStandby(agent: Agent): Standby {
   const { identity, directory, logger } = agent;
   const isRoot = process.getuid?.() === 0;

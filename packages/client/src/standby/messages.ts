@@ -1,4 +1,5 @@
-// What the agent and the standby send each other. Only `Handover` goes from one release to another.
+// What the agent and the standby send each other. These only grow: an agent of a later release reads
+// `Handover`, and after an upgrade the keeper starts that release's standby with the last `Update`.
 import type { PortableTls } from "@steppe/api";
 import type { NetworkEntry } from "@steppe/structs";
 
@@ -6,6 +7,8 @@ import type { WantedSetup } from "../cluster-network/node-setup.js";
 import type { ProxyPlace } from "../https/proxy-directory.js";
 
 export const MESSAGE_CHARACTERS_MAX = 64 * 1024 * 1024;
+/** The standby prints this when it begins. */
+export const BEGUN = "begun";
 
 /** How the node reaches the servers, and proves itself to them. */
 export interface Access {

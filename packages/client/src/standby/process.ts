@@ -8,27 +8,28 @@ import { createServer, type Socket } from "node:net";
 
 import { leaveService } from "@steppe/linux";
 import { systemClock } from "@steppe/shared";
-import { closeInheritedFiles, disableDebugger, readMessages, takeOverSocket } from "@steppe/sidecar";
+import { disableDebugger, readMessages } from "@steppe/sidecar";
 
+import { KeptState } from "../name-server/kept-state.js";
 import type { Followers } from "./followers.js";
-import { MESSAGE_CHARACTERS_MAX, type Update } from "./messages.js";
+import { BEGUN, MESSAGE_CHARACTERS_MAX, type Update } from "./messages.js";
 
 /** The agent recalls its standby after a shorter stall, so the two never write at once. */
 const SILENCE_MS = 3000;
 const SOCKET_CHECK_MS = 10_000;
 
 const [, , socketFile = ""] = process.argv;
-let known: Update = {};
+const known = new KeptState<Update>(socketFile);
 let followers: Promise<Followers> | undefined;
 let isHandingOver = false;
 
 const exit = (): never => process.exit();
 
 function begin(): void {
-  const { access, orders } = known;
+  const { access, orders } = known.value ?? {};
   if (followers || isHandingOver) return;
   if (!access || !orders?.length) return exit();
-  process.stdout.write("begun");
+  process.stdout.write(BEGUN);
   // Most standbys never need this code. The bundle contains it, so an upgrade cannot take it away.
   followers = import("./followers.js").then(
     ({ Followers }) => new Followers(access, orders, { hasAgentExited: () => process.stdin.closed, onEnd: exit }),
@@ -45,16 +46,15 @@ async function handOver(agent: Socket): Promise<void> {
 
 process.title = "steppe-standby";
 disableDebugger();
-closeInheritedFiles();
 process.stdout.on("error", () => undefined);
 await leaveService(process.pid);
 const server = createServer((agent) => void handOver(agent).catch(exit));
 // Without the socket, no agent could recall this process.
-await takeOverSocket(server, socketFile, (hasSocket) => hasSocket || exit(), SOCKET_CHECK_MS);
+await known.listen(server, (hasSocket) => hasSocket || exit(), SOCKET_CHECK_MS);
 let silence = systemClock.after(SILENCE_MS, begin);
 process.stdin.on("error", () => undefined).on("close", begin);
 readMessages(process.stdin, MESSAGE_CHARACTERS_MAX, (update) => {
-  known = { ...known, ...update };
+  if (Object.keys(update).length > 0) known.save({ ...known.value, ...update });
   silence.clear();
   silence = systemClock.after(SILENCE_MS, begin);
 });

@@ -1,15 +1,13 @@
-import type { ChildProcessByStdio } from "node:child_process";
 import { mkdir, rm } from "node:fs/promises";
 import { connect, type Socket } from "node:net";
 import * as path from "node:path";
-import type { Readable, Writable } from "node:stream";
 
 import { BACKGROUND, type Clock, errorMessage, type Logger, type Timer } from "@steppe/shared";
 import { findPackageFile } from "@steppe/shared/package-file";
 import { HEARTBEAT_MS, readMessages } from "@steppe/sidecar";
 
-import { startDetached } from "../name-server/detached-process.js";
-import { type Access, type Handover, MESSAGE_CHARACTERS_MAX, type Orders } from "./messages.js";
+import { type DetachedProcess, keeperPrefix, KILLED, killKept, startKept } from "../name-server/detached-process.js";
+import { type Access, BEGUN, type Handover, MESSAGE_CHARACTERS_MAX, type Orders } from "./messages.js";
 
 /** The standby begins after three seconds without a heartbeat. */
 const STALL_MS = 2500;
@@ -18,8 +16,6 @@ const RESTART_DELAY_MS = 2000;
 const FAILURES_TO_REPORT = 3;
 /** A process that has run for this long has started. */
 const STARTED_AFTER_MS = 10_000;
-
-type Child = ChildProcessByStdio<Writable, Readable, null>;
 
 export interface StandbyOptions {
   /** In a directory that only the agent's user can enter. */
@@ -38,7 +34,9 @@ export class Standby {
   /** As JSON, by a name that the hook has chosen. */
   readonly #orders = new Map<string, string>();
   readonly #listeners = new Set<(handover: Handover) => void>();
-  #child: Child | undefined;
+  /** The keeper of the process. */
+  #child: DetachedProcess | undefined;
+  #prefix: readonly string[] = [];
   #sent: { readonly access?: string; readonly orders?: string; readonly atMs: number } = { atMs: 0 };
   /** Undefined while an earlier agent's standby may be at work. */
   #recall: Promise<void> | undefined;
@@ -95,18 +93,19 @@ export class Standby {
     this.#recall = this.#takeOver(child);
   }
 
-  async #takeOver(child?: Child): Promise<void> {
+  async #takeOver(child?: DetachedProcess): Promise<void> {
     const { socketFile, clock, logger } = this.#options;
     const received = await requestHandover(socketFile, clock);
     // A child that sends no handover may have written routes, and died.
     const handover = received ?? (child && {});
-    child?.kill("SIGKILL");
-    // A standby that has not responded exits when it misses its socket.
+    killKept(child);
+    // A standby that has not responded, or is being started again, exits when it misses its socket.
     await rm(socketFile, { force: true }).catch(() => undefined);
     await mkdir(path.dirname(socketFile), { recursive: true, mode: 0o700 }).catch(() => undefined);
     if (received?.failure) logger.warn("the standby could not update the node's routes", { reason: received.failure });
     else if (received) logger.info("the agent takes the node's routes over from its standby");
     for (const listener of this.#listeners) if (handover) listener(handover);
+    this.#prefix = await keeperPrefix();
     this.#mayStart = true;
     this.#look();
   }
@@ -116,7 +115,7 @@ export class Standby {
     if (this.#isClosed) return;
     if (this.#hasStalled()) return this.#recallChild();
     if (this.#orders.size === 0) {
-      this.#child?.kill("SIGKILL");
+      killKept(this.#child);
       this.#timer?.clear();
       this.#child = this.#timer = undefined;
       return this.#forgetFailures();
@@ -143,9 +142,11 @@ export class Standby {
     const { socketFile, workingDirectory, clock } = this.#options;
     this.#startedMs = clock.monotonicMs();
     const program = findPackageFile("@steppe/client/standby", import.meta.url);
-    const child = startDetached(program, [socketFile], workingDirectory);
+    const child = startKept(this.#prefix, program, socketFile, workingDirectory);
     const exited = (reason: string): void => {
       if (this.#child !== child) return;
+      // The process outlives a keeper that was killed alone.
+      killKept(child);
       this.#child = undefined;
       this.#fail(reason);
     };
@@ -155,8 +156,18 @@ export class Standby {
     if (child.pid === undefined) return this.#fail("it cannot be started");
     [this.#child, this.#sent] = [child, { atMs: clock.monotonicMs() }];
     for (const pipe of [child.stdin, child.stdout]) (pipe as Socket).unref().on("error", () => undefined);
+    child.stdout.on("data", (output: Buffer) => this.#child === child && this.#onOutput(output.toString()));
+  }
+
+  #onOutput(output: string): void {
     // The standby says when it begins, which it may do without a stall that this process has noticed.
-    child.stdout.once("data", () => this.#child === child && this.#recallChild());
+    if (output.includes(BEGUN)) return this.#recallChild();
+    if (!output.includes(KILLED)) return;
+    this.#startedMs = this.#options.clock.monotonicMs();
+    this.#fail("it was killed");
+    // The process may not have saved what it has read last. Its successor reads the same pipe.
+    this.#sent = { atMs: this.#sent.atMs };
+    this.#look();
   }
 
   /** Sends what has changed. An empty update is a heartbeat. */
