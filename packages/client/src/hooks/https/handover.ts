@@ -6,7 +6,7 @@ import { isIngressAllocation, serverTerminal } from "@steppe/structs";
 import { currentLogFile } from "../../directory/log-files.js";
 import { waitUnlessAborted } from "../../tasks/abortable-wait.js";
 import type { AllocationContext, AllocationHook, LocalAllocation, TaskContext, TaskHook } from "../hook.js";
-import type { PortSwitch } from "./port-switch.js";
+import type { PortSwitch } from "../../https/port-switch.js";
 
 const LOG_BYTES_MAX = 1024 * 1024;
 const POLL_MS = 500;

@@ -24,10 +24,10 @@ import type { RecordPart } from "../../state/task-records.js";
 import * as events from "../../tasks/task-events.js";
 import { type Gauge, type HookProvider, NotReady, type StopReason, type TaskContext, type TaskHook } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
-import { caddyConfiguration, type Layout } from "./caddy-configuration.js";
+import { caddyConfiguration, type Layout } from "../../https/caddy-configuration.js";
 import { Handover } from "./handover.js";
-import { PortSwitch } from "./port-switch.js";
-import { listensOn } from "./proxy-listeners.js";
+import { PortSwitch } from "../../https/port-switch.js";
+import { listensOn } from "../../https/proxy-listeners.js";
 import { readProxyMetrics } from "./proxy-metrics.js";
 import { ResolverProcess } from "./resolver-process.js";
 

@@ -4,7 +4,7 @@ import { sendLimitedRequest } from "@steppe/api";
 import type { MetricSuffix } from "@steppe/structs";
 
 import type { Gauge } from "../hook.js";
-import { authorizationOf, OWN_URL } from "./caddy-configuration.js";
+import { authorizationOf, OWN_URL } from "../../https/caddy-configuration.js";
 
 const LIMITS = { timeoutMs: 5000, bytesMax: 256 * 1024 * 1024 };
 /** `response` is the time until the header, which a WebSocket or a slow download does not lengthen. */

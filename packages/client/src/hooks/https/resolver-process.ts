@@ -9,7 +9,7 @@ import { INGRESS_DIRECTORY } from "@steppe/structs";
 
 import { startDetached, watchHeartbeats } from "../../name-server/detached-process.js";
 import { FILES } from "../../https/proxy-files.js";
-import { RESOLVER_SOCKET } from "./reverse-proxy.js";
+import { RESOLVER_SOCKET } from "../../https/reverse-proxy.js";
 
 const MISSED_HEARTBEATS_MAX = { starting: 60, running: 4 };
 

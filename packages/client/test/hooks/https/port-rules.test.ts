@@ -1,6 +1,6 @@
 import { expect, test } from "@jest/globals";
 
-import { dependsOnDestination, portRules } from "../../../src/hooks/https/port-rules.js";
+import { dependsOnDestination, portRules } from "../../../src/https/port-rules.js";
 
 test("a diversion ends by itself, also in a saved firewall that is restored later", () => {
   const { nat } = portRules("iptables", { to: ["169.254.44.2"], untilMs: Date.UTC(2030, 0) });

@@ -14,9 +14,9 @@ import { systemClock } from "@steppe/shared";
 import { missingPrograms, missingRoot, unlessMissing } from "../../../../../test/support/prerequisite.js";
 import { IS_RELEASE } from "../../../../../test/support/search.js";
 import { until } from "../../../../../test/support/until.js";
-import { DRAIN_MS } from "../../../src/hooks/https/caddy-configuration.js";
-import { PortSwitch } from "../../../src/hooks/https/port-switch.js";
-import { listensOn, type OwnAddresses } from "../../../src/hooks/https/proxy-listeners.js";
+import { DRAIN_MS } from "../../../src/https/caddy-configuration.js";
+import { PortSwitch } from "../../../src/https/port-switch.js";
+import { listensOn, type OwnAddresses } from "../../../src/https/proxy-listeners.js";
 import { removeTemporaryDirectories, temporaryDirectory } from "../../fixtures.js";
 
 /** A hold leaves out the loopback of IPv4. */

@@ -11,7 +11,7 @@ import {
   type IngressRoutes,
 } from "@steppe/structs";
 
-import { FILES, STATUS_ADDRESSES } from "../../https/proxy-files.js";
+import { FILES, STATUS_ADDRESSES } from "./proxy-files.js";
 import { respond, reverseProxy } from "./reverse-proxy.js";
 
 /** What the configuration is made from. It changes rarely. */

@@ -2,7 +2,7 @@
 import { groupBy } from "@steppe/shared";
 import { INGRESS_DIRECTORY, splitRoute } from "@steppe/structs";
 
-import { FILES, routeName, routeSetName } from "../../https/proxy-files.js";
+import { FILES, routeName, routeSetName } from "./proxy-files.js";
 
 /** It lies in the task's secrets directory itself, which the task cannot replace with a link. */
 export const RESOLVER_SOCKET = "resolver.sock";

@@ -5,9 +5,9 @@ import { isContainerBridge } from "@steppe/linux";
 import { groupBy } from "@steppe/shared";
 import { addressesIn } from "@steppe/shared/destinations";
 
-import { type Family, familyOf, saveRules } from "../../network/iptables.js";
-import type { OwnedTables } from "../../network/owned-chains.js";
-import { runProgram } from "../../network/run-program.js";
+import { type Family, familyOf, saveRules } from "../network/iptables.js";
+import type { OwnedTables } from "../network/owned-chains.js";
+import { runProgram } from "../network/run-program.js";
 
 export const CHAIN_PREFIX = "STEPPE-HTTPS-";
 /** It stays down, so that no program takes its addresses for those of the machine. They are local nevertheless. */

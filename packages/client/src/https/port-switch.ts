@@ -14,8 +14,8 @@
 // in time ends a rule that its next step needs.
 import { type Clock, errorMessage, inBackground, type Logger, Mutex, pause } from "@steppe/shared";
 
-import { FAMILIES, type Family, familyOf } from "../../network/iptables.js";
-import { syncChains } from "../../network/owned-chains.js";
+import { FAMILIES, type Family, familyOf } from "../network/iptables.js";
+import { syncChains } from "../network/owned-chains.js";
 import { DRAIN_MS } from "./caddy-configuration.js";
 import {
   addAddresses,
