@@ -11,26 +11,32 @@ import { INGRESS_CONFIGURATION_FILE } from "@steppe/structs";
 import { killProcessesOf, listProcessesOf } from "../../../test/support/leaks.mjs";
 import { until } from "../../../test/support/until.js";
 import { lockFileOf, openDataDirectory } from "../../storage/src/index.js";
+import { withLayout } from "../src/https/proxy-record.js";
 import { Standby } from "../src/standby/standby.js";
 import { removeTemporaryDirectories, temporaryDirectory } from "./fixtures.js";
 
 const SECRET = "the node's secret";
+const LOOPBACK = { LoopbackCertificate: "loopback certificate", LoopbackKey: "loopback key" };
+/** It has no addresses of its own, so the standby does not touch the firewall. */
+const GIVEN = { ...LOOPBACK, password: "password", routes: ["shop.test"], addresses: [] };
 const listen = async (server: Server, port = 0) => (await once(server.listen(port, "127.0.0.1"), "listening"), server);
 
 let root: string;
 let servers: Server;
 let routes: { index: number; body: object; isRemoved?: boolean };
+let certificates: object[];
 let queries: number;
 let agents: Standby[];
 let reports: (string | undefined)[];
 
-function list(addresses: string[], { IsDrained = false } = {}): void {
+function list(addresses: string[], { IsDrained = false, domains = ["shop.test"] } = {}): void {
   const Instances = addresses.map((Address) => ({ Address, Port: 80 }));
-  routes = { index: routes.index + 1, body: { Routes: [{ Domain: "shop.test", Instances }], IsDrained } };
+  routes = { index: routes.index + 1, body: { Routes: domains.map((Domain) => ({ Domain, Instances })), IsDrained } };
 }
 
 beforeEach(async () => {
   [root, routes, queries, agents, reports] = [await temporaryDirectory(), { index: 0, body: {} }, 0, [], []];
+  certificates = [];
   mkdirSync(join(root, "ingress"));
   mkdirSync(join(root, "lock"));
   writeFileSync(lockFileOf(root), "");
@@ -41,6 +47,10 @@ beforeEach(async () => {
       const url = new URL(request.url, "http://servers");
       if (request.headers["x-steppe-node-secret"] !== SECRET) return void response.writeHead(403).end();
       if (routes.isRemoved) return void response.writeHead(404).end("node not found");
+      if (url.pathname === "/v1/node/own/ingress/certificates") {
+        const body = { ...LOOPBACK, Thumbprint: "", Certificates: certificates };
+        return void response.setHeader("X-Nomad-Index", 1 + certificates.length).end(JSON.stringify(body));
+      }
       if (url.pathname !== "/v1/node/own/ingress/routes") return void response.end('"leader"');
       queries++;
       response.setHeader("X-Nomad-Index", routes.index).end(JSON.stringify(routes.body));
@@ -76,7 +86,7 @@ async function startAgent({ clock = systemClock, socketFile = join(root, "socket
   const handovers = [];
   agent.onHandover((handover) => handovers.push(handover));
   const files = { root, directory: join(root, "ingress"), mode: 0o600 };
-  agent.order("proxy", { kind: "proxy", ...files, configured: ["shop.test"], routeSets: [] });
+  agent.order("proxy", { kind: "proxy", ...files, given: GIVEN, layoutFile: join(root, "layout") });
   agents.push(agent);
   await agent.recall();
   return Object.assign(agent, { handovers });
@@ -103,6 +113,26 @@ test("follows the routes from the agent's exit until the next agent recalls it",
   expect(second.handovers).toEqual([{}]);
   second.order("proxy", undefined);
   await noProcess();
+});
+
+test("gives the proxy a new domain and its certificate, and leaves the layout for whatever process comes next", async () => {
+  (await startAgent()).close();
+  await routedTo("233.252.0.1:80");
+  list(["233.252.0.2"], { domains: ["blog.test", "shop.test"] });
+  await until(() => fileOf(INGRESS_CONFIGURATION_FILE).includes("blog.test"), "the configuration");
+  expect(fileOf("routes/blog.test")).toBe("233.252.0.2:80");
+  certificates = [{ Domain: "blog.test", Chain: "chain, ", PrivateKeyPEM: "key" }];
+  await until(() => fileOf("certificates/blog.test") === "chain, key", "the certificate");
+  const layout = readFileSync(join(root, "layout"), "utf8");
+  expect(layout).not.toMatch(/password|loopback/i);
+  expect(withLayout(GIVEN, join(root, "layout"))).toMatchObject({ ...GIVEN, routes: ["blog.test", "shop.test"] });
+
+  // The next standby has the agent's orders, which do not name the new domain.
+  process.kill(await oneStandby(), "SIGKILL");
+  list(["233.252.0.3"]);
+  await until(() => fileOf("routes/blog.test") === "127.0.5.3:80", "the removal");
+  await until(() => !existsSync(join(root, "ingress", "certificates/blog.test")), "the key's removal");
+  expect(readFileSync(join(root, "layout"), "utf8")).toBe(layout);
 });
 
 test.each(["SIGKILL", "SIGTERM"])("is started again after %s while no agent runs", async (signal) => {

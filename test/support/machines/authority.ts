@@ -18,7 +18,7 @@ export async function selfSigned(name: string): Promise<string[]> {
   return stdout.split(/(?=-----BEGIN)/);
 }
 
-/** Let's Encrypt's test server `pebble` on the desk, with a DNS server that resolves one domain to the servers. */
+/** Let's Encrypt's test server `pebble` on the desk, with a DNS server that resolves domains to the servers. */
 export class Authority {
   readonly #cluster: ProductionCluster;
   readonly #address: string;
@@ -31,16 +31,21 @@ export class Authority {
   /** The desk must have pebble's programs. */
   static async start(cluster: ProductionCluster, domain: string, lifetimeSeconds: number): Promise<Authority> {
     const authority = new Authority(cluster);
-    const record = { host: domain, addresses: cluster.servers.map((server) => cluster.addresses(server).public) };
     const [key, certificate] = await selfSigned(`IP:${authority.#address}`);
     await cluster.desk.write(API_KEY, key);
     await cluster.desk.write(API_CERTIFICATE, certificate);
     const onlyDns = "-defaultIPv4 '' -defaultIPv6 '' -http01 '' -https01 '' -tlsalpn01 ''";
     await cluster.desk.type(`systemd-run pebble-challtestsrv ${onlyDns}`);
-    const addRecord = `curl -fsS -d '${JSON.stringify(record)}' http://127.0.0.1:8055/add-a && echo added`;
-    await until(() => cluster.desk.type(addRecord).catch(notYet), "the authority's DNS server");
+    await authority.addDomain(domain);
     await authority.restart(lifetimeSeconds);
     return authority;
+  }
+
+  async addDomain(domain: string): Promise<void> {
+    const cluster = this.#cluster;
+    const record = { host: domain, addresses: cluster.servers.map((server) => cluster.addresses(server).public) };
+    const addRecord = `curl -fsS -d '${JSON.stringify(record)}' http://127.0.0.1:8055/add-a && echo added`;
+    await until(() => cluster.desk.type(addRecord).catch(notYet), "the authority's DNS server");
   }
 
   /** Pebble keeps nothing on disk, so it returns with a new root, and without accounts. */

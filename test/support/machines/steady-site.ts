@@ -9,7 +9,7 @@ import type { Machine } from "./machine.js";
 import { missingForMachines } from "./prerequisite.js";
 import { IMAGE, ProductionCluster } from "./production-cluster.js";
 
-const DOMAIN = "site.example.com";
+export const DOMAIN = "site.example.com";
 const CALLS = "/root/calls.jsonl";
 const COPIES = 3;
 const SERVICES = ["nginx", "app"];
@@ -64,6 +64,7 @@ export interface Call {
  */
 export class SteadySite {
   readonly cluster: ProductionCluster;
+  authority!: Authority;
   readonly #copies: number;
 
   private constructor(cluster: ProductionCluster, copies: number) {
@@ -132,9 +133,9 @@ export class SteadySite {
     const { desk, servers } = cluster;
     await installGuideImages(servers, ["caddy", "nginx"]);
     await installGuideImages([desk], ["pebble"]);
-    const authority = await Authority.start(cluster, DOMAIN, 90 * 86_400);
+    this.authority = await Authority.start(cluster, DOMAIN, 90 * 86_400);
     await cluster.waitUntilHealthy();
-    await desk.type(`steppe setup ingress -email ops@example.com ${await authority.flagsOn(desk)}`);
+    await desk.type(`steppe setup ingress -email ops@example.com ${await this.authority.flagsOn(desk)}`);
     await desk.write("/root/site/nginx.conf", NGINX_CONFIGURATION);
     await desk.write("/root/site/compose.yaml", JSON.stringify(composeFile(this.#copies)));
     const caller = `${process.execPath} ${join(ROOT, "test/support/machines/https-caller.mjs")} ${DOMAIN} ${ROOTS} ${CALLS}`;

@@ -10,8 +10,8 @@
 // Where connections cannot be diverted, they wait until the configuration has ended.
 //
 // On an overloaded machine, each step of Caddy or of the agent can take many seconds. So a rule is a lease, which the
-// agent renews until it has seen the last old listener close. A Caddy that hangs serves no call meanwhile, so no limit
-// in time ends a rule that its next step needs.
+// agent, or else its standby, renews until it has seen the last old listener close. A Caddy that hangs serves no call
+// meanwhile, so no limit in time ends a rule that its next step needs.
 import { type Clock, errorMessage, inBackground, type Logger, Mutex, pause } from "@steppe/shared";
 
 import { FAMILIES, type Family, familyOf } from "../network/iptables.js";
@@ -112,6 +112,23 @@ export class PortSwitch {
       this.#families = families;
       this.canDivert = families.includes("iptables") && !(await filtersByDestination(families).catch(() => true));
     });
+  }
+
+  /**
+   * In place of `prepare`, for a proxy whose rules another process has written. They stay as they are, because even a
+   * moment without them can lose calls. Continues the switch to `to` if `from` still listens, and returns whether it does.
+   */
+  async resume(from: OwnAddresses, to: OwnAddresses): Promise<boolean> {
+    await this.#firewall.run(async () => {
+      if (this.#families.length > 0) return;
+      this.#families = FAMILIES.filter((family) => to.some((address) => familyOf(address) === family));
+      this.canDivert = this.#families.includes("iptables");
+      await this.#checkFirewall();
+    });
+    if (!(await listensOn(from))) return false;
+    // After a short stall, this process's own switch is still under way.
+    if (!this.isBusy || this.#last?.change.to.join() !== to.join()) await this.begin(from, to);
+    return true;
   }
 
   hasAddresses(addresses: OwnAddresses): boolean {

@@ -42,9 +42,9 @@ export class Followers {
     this.#surroundings = surroundings;
     const [pool, onChange] = [poolOf(access), (): void => this.#change.abort()];
     const context: FollowerContext = { pool, nodeId: access.nodeId, clock, random: systemRandom, logger, onChange };
-    this.#followers = orders.map((one) =>
-      one.kind === "proxy" ? new ProxyFollower(one, context) : new NetworkFollower(one, context),
-    );
+    const proxies = orders.filter((one) => one.kind === "proxy");
+    const networks = orders.filter((one) => one.kind === "network").map((one) => new NetworkFollower(one, context));
+    this.#followers = [new ProxyFollower(proxies, context, this.#stop.signal), ...networks];
     inBackground(this.#ping(pool));
     this.#loop = this.#run();
   }

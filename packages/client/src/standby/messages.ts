@@ -5,6 +5,7 @@ import type { NetworkEntry } from "@steppe/structs";
 
 import type { WantedSetup } from "../cluster-network/node-setup.js";
 import type { ProxyPlace } from "../https/proxy-directory.js";
+import type { Given } from "../https/proxy-record.js";
 
 export const MESSAGE_CHARACTERS_MAX = 64 * 1024 * 1024;
 /** The standby prints this when it begins. */
@@ -30,9 +31,9 @@ export interface Access {
 /** One proxy of the ingress. */
 export interface ProxyOrders extends ProxyPlace {
   readonly kind: "proxy";
-  /** What the proxy's configuration names. */
-  readonly configured: readonly string[];
-  readonly routeSets: readonly (readonly string[])[];
+  readonly given: Given;
+  /** See `writeLayout`. */
+  readonly layoutFile: string;
 }
 
 /** The node's part of the cluster network. */

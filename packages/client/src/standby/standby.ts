@@ -52,6 +52,16 @@ export class Standby {
     this.#options = options;
   }
 
+  /** False while an earlier agent's standby may be at work. */
+  get isRecalled(): boolean {
+    return this.#recall !== undefined;
+  }
+
+  /** A path at which a standby can leave something for the agent. No task can reach it. */
+  fileFor(name: string): string {
+    return `${this.#options.socketFile}.${name}`;
+  }
+
   /** Replaces the orders of that name, or withdraws them. They take effect after the first `recall`. */
   order(name: string, orders: Orders | undefined): void {
     if (this.#isClosed) return;

@@ -86,16 +86,6 @@ beforeEach(() => {
 afterEach(() => runner?.stop());
 
 describe("a domain", () => {
-  test("that is new gets a warning while the agent of a proxy is away", async () => {
-    await setUp();
-    expect((await run("shop", [SHOP])).text).not.toContain("no agent responds");
-    server.apply("nodeStatusUpdate", { nodeID: NODE, status: "disconnected", nowMs: 1, evaluations: [] });
-    expect((await run("shop", [SHOP])).text).not.toContain("no agent responds");
-    const warning = /no agent responds on \S+, so the ingress there does not serve api.example.com yet/;
-    expect((await ask("PUT", "/v1/job/api/plan", job("api", ["api.example.com"]))).text).toMatch(warning);
-    expect((await run("shop", [SHOP, "api.example.com"])).text).toMatch(warning);
-  });
-
   test("belongs to one namespace until its last job drops it, also if two register it at once", async () => {
     await setUp();
     const answers = await Promise.all([run("shop", [SHOP]), run("rival", ["SHOP.example.com."], "other")]);

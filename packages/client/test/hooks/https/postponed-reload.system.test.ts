@@ -28,7 +28,12 @@ unlessMissing(missingRoot ?? missingPrograms("iptables")).test(
       return Promise.resolve({ index: 1, data });
     };
     const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + skippedMs };
-    const standby = { onHandover: () => () => undefined, order: () => undefined, recall: () => Promise.resolve() };
+    const standby = {
+      onHandover: () => () => undefined,
+      order: () => undefined,
+      recall: () => Promise.resolve(),
+      fileFor: () => join(root, "layout"),
+    };
     const provider = httpsHook({ pool: { request }, standby, clock, random: { next: () => 0 }, logger: console });
     const record = { value: { password: "old", ...LOOPBACK }, set: (value) => (record.value = value) };
     const allocation = { Namespace: INGRESS_JOB.Namespace, JobID: INGRESS_JOB.ID };

@@ -1,12 +1,10 @@
-import { domainRows, domainStatuses, ingressProblem, namedRoutes, proxiesOf } from "@steppe/leader";
-import { firstNames } from "@steppe/shared";
+import { domainRows, domainStatuses, ingressProblem, proxiesOf } from "@steppe/leader";
 import { domainConflict, type HttpsWrite, jobKey, type ReadView } from "@steppe/state";
 import {
   domainsOf,
   hasNodeFeature,
   INGRESS_JOB,
   INGRESS_KEY,
-  isUnresponsiveNode,
   type Job,
   NAMESPACE_DOMAINS_MAX,
   routesOf,
@@ -18,7 +16,6 @@ import type { Handlers } from "../nomad-context.js";
 import { httpsErrors } from "./errors.js";
 
 const SHARED_DOMAINS_SHOWN = 5;
-const NAMES_SHOWN = 3;
 
 export const domainHandlers = {
   listJobDomains: (view, { namespace, params }, { clock }) => {
@@ -76,24 +73,7 @@ export function domainWarnings(view: ReadView, job: Job): string[] {
   return [
     ...(problem === undefined ? [] : [`https has no effect yet, because ${problem}`]),
     ...shared.slice(0, SHARED_DOMAINS_SHOWN),
-    ...absentProxyWarnings(view, routes),
     ...portWarnings(view, job),
-  ];
-}
-
-/** A proxy follows the instances of its routes without its agent, but a new route needs a reload. */
-function absentProxyWarnings(view: ReadView, routes: ReadonlySet<string>): string[] {
-  const absent = proxiesOf(view).flatMap(({ NodeID }) => {
-    const node = view.get("nodes", NodeID);
-    return node && isUnresponsiveNode(node) ? node.Name : [];
-  });
-  if (absent.length === 0) return [];
-  const named = namedRoutes(view);
-  const added = [...routes].filter((route) => !named.has(route));
-  if (added.length === 0) return [];
-  return [
-    `no agent responds on ${firstNames(absent.sort(), NAMES_SHOWN)}, so the ingress there does not serve ` +
-      `${firstNames(added, NAMES_SHOWN)} yet: start the agent, or remove the machine from DNS`,
   ];
 }
 
