@@ -38,6 +38,7 @@ unlessMissing(missingRoot ?? missingPrograms("iptables")).test(
     const record = { value: { password: "old", ...LOOPBACK }, set: (value) => (record.value = value) };
     const allocation = { Namespace: INGRESS_JOB.Namespace, JobID: INGRESS_JOB.ID };
     const hook = provider.forAllocation({ allocation, localAllocations: () => [] }).forTask({
+      allocation,
       running: true,
       node: { ID: "node" },
       directory: { root },
