@@ -29,6 +29,12 @@ const SHORTAGE_MS = { first: 60_000, factor: 4, max: 3_600_000 };
 const SHORTAGES_MAX = 100;
 const ENGINE_LACKS_SPACE = /no space left on device|disk quota exceeded/i;
 
+export interface Expansion {
+  readonly bytes: number;
+  /** For a refusal, if `bytes` is only assumed. */
+  readonly advice?: string;
+}
+
 export interface Transfer {
   readonly image: string;
   /** The same for transfers of the same content. By default the image. */
@@ -38,7 +44,7 @@ export interface Transfer {
   /** A pull is unpacked without a known size. It can be aborted and begun again, to let other transfers finish. */
   readonly isPull?: boolean;
   /** Of a pull: what the classic image store may unpack from its buffer. It can cost a download, and never rejects. */
-  readonly findExpansion?: ((signal: AbortSignal) => Promise<number>) | undefined;
+  readonly findExpansion?: ((signal: AbortSignal) => Promise<Expansion>) | undefined;
   /** No task waits for the image, so a refusal takes nothing down. */
   readonly isForRelease?: boolean | undefined;
   /** The IDs of the images whose layers `neededBytes` relies on. */
@@ -75,6 +81,7 @@ interface Claim extends Transfer {
   /** What the engine may write beyond the usual overrun. Until the layers have been examined, the most for zstd. */
   extraBytes: number;
   isExamined: boolean;
+  advice?: string | undefined;
   /** Finds `extraBytes`, at its first call. */
   readonly examine: () => Promise<void>;
 }
@@ -93,8 +100,8 @@ function claimFor(transfer: Transfer, ended: AbortSignal): Claim {
   let examination: Promise<void> | undefined;
   const examine = async (): Promise<void> => {
     if (claim.isExamined || !findExpansion) return;
-    claim.extraBytes = extraBytesFor(await findExpansion(ended));
-    claim.isExamined = true;
+    const { bytes, advice } = await findExpansion(ended);
+    Object.assign(claim, { extraBytes: extraBytesFor(bytes), advice, isExamined: true });
   };
   const claim: Claim = {
     ...transfer,
@@ -107,6 +114,8 @@ function claimFor(transfer: Transfer, ended: AbortSignal): Claim {
 }
 
 const megabytes = (bytes: number): string => `${Math.round(bytes / MIB)} MB`;
+
+const withAdvice = (reason: string, { advice }: Claim): string => (advice ? `${reason}. ${advice}` : reason);
 
 function describeNeed({ neededBytes = 0, extraBytes, isPull }: Claim, learnedBytes: number): string {
   if (learnedBytes > neededBytes) return `the last attempt has needed more than ${megabytes(learnedBytes)}`;
@@ -178,7 +187,7 @@ export class ImageSpace {
         room && full.signal.aborted
           ? `it was stopped before it filled the disk of ${room.directory}, which had ${megabytes(room.freeBytes)} free`
           : errorMessage(error);
-      throw errors.noRoomForImage({ image, reason }, error);
+      throw errors.noRoomForImage({ image, reason: withAdvice(reason, claim) }, error);
     } finally {
       claim.isWriting = lacksRoom;
       ended.abort();
@@ -236,7 +245,7 @@ export class ImageSpace {
       const need = describeNeed(transfer, learned);
       const disk = `the disk of ${room.directory} has ${megabytes(room.freeBytes)} free`;
       const reason = `${need}, ${disk}, and ${megabytes(room.marginBytes + extraBytes)} must stay free for the running tasks`;
-      throw errors.noRoomForImage({ image, reason });
+      throw errors.noRoomForImage({ image, reason: withAdvice(reason, transfer) });
     }
   }
 

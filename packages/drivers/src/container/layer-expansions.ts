@@ -5,6 +5,7 @@ import type { Clock } from "@steppe/shared";
 
 import type { Engine } from "../engine/engine.js";
 import { LAYER_BYTES_MAX } from "./content-digests.js";
+import type { Expansion } from "./image-space.js";
 import { inspectImage, parseReference, repositoryOf } from "./image-details.js";
 import {
   checked,
@@ -17,6 +18,8 @@ import {
 import { EXPANSION_BYTES_MAX, largestExpansion } from "./buffer-expansion.js";
 
 const CACHED_LAYERS_MAX = 1000;
+const PROXY_ADVICE =
+  "The agent assumes the worst layer, because it cannot reach the registry: give the agent the engine's HTTPS_PROXY, with its login";
 
 interface Pull extends Pick<PulledImage, "credentials" | "timeoutMs"> {
   readonly image: string;
@@ -40,17 +43,18 @@ export class LayerExpansions {
   ) {}
 
   /**
-   * The `largestExpansion` of the image's layers. Without a manifest it is 0: the engine's proxy may need a
-   * password, and the worst case would then refuse ordinary images that fit.
+   * The `largestExpansion` of the image's layers. If only the engine can reach the registry, that is the worst of zstd.
+   * If the manifest cannot be read for another reason, it is 0, so that the engine's pull reports that reason.
    */
-  async largestOf(pull: Pull, ended: AbortSignal): Promise<number> {
+  async largestOf(pull: Pull, ended: AbortSignal): Promise<Expansion> {
     const endMs = this.clock.monotonicMs() + pull.timeoutMs;
     const isOver = (): boolean => ended.aborted || this.clock.monotonicMs() >= endMs;
-    const list = (credentials: Pull["credentials"]): Promise<Listing | undefined> =>
+    const list = (credentials: Pull["credentials"]): Promise<Listing | "hidden" | undefined> =>
       this.#list({ ...pull, credentials }).catch(() => undefined);
     const listing =
       (await list(pull.credentials)) ?? (pull.softFail && pull.credentials ? await list(undefined) : undefined);
-    if (!listing) return 0;
+    if (!listing) return { bytes: 0 };
+    if (listing === "hidden") return { bytes: EXPANSION_BYTES_MAX, advice: PROXY_ADVICE };
     let largest = 0;
     for (const { digest, mediaType } of listing.layers) {
       const key = `${repositoryOf(parseReference(pull.image).name)}@${digest}`;
@@ -60,15 +64,20 @@ export class LayerExpansions {
       if (bytes !== undefined) this.#remember(key, bytes);
       largest = Math.max(largest, bytes ?? assumed);
     }
-    return largest;
+    return { bytes: largest };
   }
 
   /** The layers that the engine may unpack. It unpacks none of an image that it has. */
-  async #list({ image, credentials, timeoutMs }: Pull): Promise<Listing> {
+  async #list({ image, credentials, timeoutMs }: Pull): Promise<Listing | "hidden"> {
     const { engine, send } = this;
     const { name, tag } = parseReference(image);
     const repository = new Repository({ engine, send, name, tag, credentials, timeoutMs, skipsVerification: false });
-    await repository.connect();
+    try {
+      await repository.connect();
+    } catch (error) {
+      if (repository.needsProxyLogin) return "hidden";
+      throw error;
+    }
     const readManifest = async (path: string): Promise<Manifest> =>
       (await json(await repository.get(path, DOCUMENT_BYTES_MAX))) as Manifest;
     const { Arch } = await engine.json<{ Arch?: string }>({ path: "/version" });

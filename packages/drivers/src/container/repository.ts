@@ -76,6 +76,8 @@ function proxyVariablesOf(info: EngineInfo | undefined): RegistryRequest["proxyV
 }
 
 export class Repository {
+  /** Set by `connect` if the agent cannot reach the registry directly, and the engine has a proxy with a login. */
+  needsProxyLogin = false;
   readonly #host: string;
   readonly #path: string;
   #origin = "";
@@ -92,6 +94,7 @@ export class Repository {
   async connect(): Promise<void> {
     const info = await this.pulled.engine.json<EngineInfo>({ path: "/info" }).catch(() => undefined);
     await this.#findOrigin(info).catch(async (error: unknown) => {
+      this.needsProxyLogin = [info?.HttpProxy, info?.HttpsProxy].some((proxy) => proxy?.includes("@"));
       this.#proxyVariables = proxyVariablesOf(info);
       if (!this.#proxyVariables) throw error;
       await this.#findOrigin(info);

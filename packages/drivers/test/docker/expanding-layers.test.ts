@@ -18,6 +18,7 @@ afterEach(closeStandIns);
 
 const MIB = 1024 * 1024;
 const BLOCK_BYTES = 128 * 1024;
+const MASKED_PROXY = "http://xxxxx:xxxxx@proxy.test:3128";
 const CONFIG = digestOf(Buffer.from("config"));
 
 /** RFC 8878, section 3.1.1.2. */
@@ -168,12 +169,24 @@ test.each([
 test.each([
   ["is used", "http://proxy.test:3128", ZEROS, "of one layer"],
   ["lets an ordinary image through", "http://proxy.test:3128", ORDINARY, undefined],
-  ["is not used with its masked login", "http://xxxxx:xxxxx@proxy.test:3128", ZEROS, undefined],
+  ["is not used with its masked login", MASKED_PROXY, ZEROS, "give the agent the engine's HTTPS_PROXY"],
 ])("if only the engine has a proxy, that %s", async (_, proxy, layer, reason) => {
   const node = await startNode(layer, 1000, { proxy });
   expect((await node.pull()).refusal).toEqual(reason && expect.stringContaining(reason));
   expect(node.reads.length > 0).toBe(!proxy.includes("@"));
 });
+
+test.each([1500, 20_000])(
+  "behind a masked login, a pull with %d MB free runs while the worst layer would fit",
+  async (mb) => {
+    const node = await startNode(ORDINARY, mb, { proxy: MASKED_PROXY });
+    const { refusal, ended } = await node.pull();
+    await node.shrinkTo(1400);
+    expect([refusal, node.isPulling]).toEqual([undefined, true]);
+    await node.shrinkTo(1350);
+    expect(await ended).toMatch(/stopped before it filled the disk.*give the agent the engine's HTTPS_PROXY/);
+  },
+);
 
 test.each([2000, 20_000])("with %d MB free, its pull is aborted while that buffer still fits", async (freeMB) => {
   const node = await startNode(ZEROS, freeMB);
