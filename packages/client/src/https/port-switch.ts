@@ -116,7 +116,7 @@ export class PortSwitch {
 
   /**
    * In place of `prepare`, for a proxy whose rules another process has written. They stay as they are, because even a
-   * moment without them can lose calls. Continues the switch to `to` if `from` still listens, and returns whether it does.
+   * moment without them can lose calls. Continues the switch if `from` still listens, and returns whether it does.
    */
   async resume(from: OwnAddresses, to: OwnAddresses): Promise<boolean> {
     await this.#firewall.run(async () => {

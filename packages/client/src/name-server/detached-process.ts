@@ -38,7 +38,10 @@ export const startDetached = (program: string, args: readonly string[], cwd: str
 /** The command prefix for `startKept`, which keeps the files of the agent's databases from the shell. */
 export const keeperPrefix = async (): Promise<string[]> => [
   ...(await closeDescriptors(3)),
-  ...["/bin/sh", "-c", 'eval "$KEEPER"', "steppe-keeper"],
+  "/bin/sh",
+  "-c",
+  'eval "$KEEPER"',
+  "steppe-keeper",
 ];
 
 /**
