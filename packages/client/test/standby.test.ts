@@ -171,6 +171,7 @@ test("is replaced by the agent if it, or its keeper, is killed beside that", asy
 test("exits when the proxy's files are gone", async () => {
   (await startAgent()).close();
   await routedTo("233.252.0.1:80");
+  await until(() => fileOf(INGRESS_CONFIGURATION_FILE).includes("shop.test"), "the configuration");
   rmSync(join(root, "ingress", INGRESS_CONFIGURATION_FILE));
   await noProcess();
 });

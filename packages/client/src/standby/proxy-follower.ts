@@ -81,7 +81,8 @@ export class ProxyFollower implements Follower {
       isRunning: () => true,
       isExiting: () => false,
       prepareReload: () => this.#prepareReload(given.value),
-      isInCharge: () => Promise.resolve(!this.#stopping.aborted),
+      // A configuration that was removed during the step must not return, or the standby would never exit.
+      isInCharge: () => Promise.resolve(!this.#stopping.aborted && hasFiles({ orders })),
       // A step follows each second anyway.
       updateAgain: () => undefined,
     });
@@ -98,4 +99,5 @@ export class ProxyFollower implements Follower {
   }
 }
 
-const hasFiles = ({ orders }: Proxy): boolean => existsSync(path.join(orders.directory, INGRESS_CONFIGURATION_FILE));
+const hasFiles = ({ orders }: Pick<Proxy, "orders">): boolean =>
+  existsSync(path.join(orders.directory, INGRESS_CONFIGURATION_FILE));
