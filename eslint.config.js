@@ -43,7 +43,7 @@ export default tseslint.config(
   {
     // In an agent, work without a caller goes through the error boundary of `shared`: `inBackground`, or a `Clock`.
     files: ["packages/*/src/**/*.ts"],
-    ignores: ["packages/{cli,sim,testing,ui}/**", "packages/shared/src/clock.ts"],
+    ignores: ["packages/{cli,sim,testing,ui}/**", "packages/shared/src/{clock,time-slots}.ts"],
     rules: {
       "@typescript-eslint/no-floating-promises": ["error", { ignoreVoid: false }],
       "no-restricted-globals": [

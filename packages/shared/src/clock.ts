@@ -1,4 +1,5 @@
 import { runGuarded } from "./error-boundary.js";
+import { atSlot, everyInSlots, SLOT_MS } from "./time-slots.js";
 
 /** A timer that has been set; `clear` is idempotent. */
 export interface Timer {
@@ -18,8 +19,10 @@ export interface Clock {
   immediate(fn: () => void): void;
   /** Calls `fn` once after `delayMs`; `background` timers do not keep the process alive. */
   after(delayMs: number, fn: () => void, background?: boolean): Timer;
-  /** Calls `fn` every `intervalMs`. */
+  /** Calls `fn` every `intervalMs`. The first call of a `background` timer can be up to `SLOT_MS` late. */
   every(intervalMs: number, fn: () => void, background?: boolean): Timer;
+  /** Calls `fn` at a monotonic time that is a multiple of `SLOT_MS`, in one wake-up with the repeating timers. */
+  readonly atSlot?: (timeMs: number, fn: () => void) => Timer;
 }
 
 /** The last argument of `after` and `every` for a timer that does not keep the process alive. */
@@ -51,7 +54,7 @@ export const systemClock: Clock = {
     return { clear: () => clearTimeout(handle) };
   },
   every(intervalMs, fn, background = false) {
-    if (intervalMs > DELAY_MAX_MS) {
+    if (intervalMs > DELAY_MAX_MS - 2 * SLOT_MS) {
       const repeat = (): void => {
         timer = systemClock.after(intervalMs, repeat, background);
         fn();
@@ -59,10 +62,12 @@ export const systemClock: Clock = {
       let timer = systemClock.after(intervalMs, repeat, background);
       return { clear: () => timer.clear() };
     }
+    if (background && intervalMs > 0 && intervalMs % SLOT_MS === 0) return everyInSlots(intervalMs, fn);
     const handle = setInterval(runGuarded, intervalMs, fn);
     if (background) handle.unref();
     return { clear: () => clearInterval(handle) };
   },
+  atSlot,
 };
 
 /** Resolves after `delayMs` of the clock's time. */

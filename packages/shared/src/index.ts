@@ -15,6 +15,7 @@ export {
   timestampNs,
 } from "./clock.js";
 export { ClockJumps, MonotonicDeadline, WALL_CLOCK_CHECK_MS } from "./clock-jumps.js";
+export { SLOT_MS, slotStart } from "./time-slots.js";
 export { appendTo, compareTexts, firstNames, groupBy, isRecord } from "./collections.js";
 export { formatDuration, parseDuration } from "./duration.js";
 export { inBackground, onBackgroundError } from "./error-boundary.js";

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from "@steppe/shared";
+import { type Clock, SLOT_MS, slotStart, type Timer } from "@steppe/shared";
 
 export interface TickerOptions {
   readonly clock: Clock;
@@ -14,15 +14,20 @@ export interface TickerOptions {
  */
 export class Ticker {
   readonly #options: TickerOptions;
+  /** Set if the ticks can share their wake-ups with the clock's other timers. */
+  readonly #atSlot: Clock["atSlot"];
   #timer: Timer | undefined;
   #lastMs = 0;
 
   constructor(options: TickerOptions) {
     this.#options = options;
+    this.#atSlot = options.tickMs % SLOT_MS === 0 ? options.clock.atSlot : undefined;
   }
 
   start(): void {
-    this.#lastMs = this.#options.clock.monotonicMs();
+    const nowMs = this.#options.clock.monotonicMs();
+    // A short first tick is safe for leases: a heartbeat also arrives at any time within a tick.
+    this.#lastMs = this.#atSlot ? slotStart(nowMs) : nowMs;
     this.#schedule();
   }
 
@@ -38,7 +43,9 @@ export class Ticker {
 
   #schedule(): void {
     const { clock, tickMs } = this.#options;
-    this.#timer = clock.after(Math.max(1, this.#lastMs + tickMs - clock.monotonicMs()), () => this.#fire());
+    const dueMs = this.#lastMs + tickMs;
+    const fire = (): void => this.#fire();
+    this.#timer = this.#atSlot?.(dueMs, fire) ?? clock.after(Math.max(1, dueMs - clock.monotonicMs()), fire);
   }
 
   #fire(): void {

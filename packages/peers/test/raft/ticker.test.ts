@@ -41,6 +41,19 @@ describe("Ticker", () => {
     expect(ticks).toBe(104);
   });
 
+  test.each([
+    [50, [100, 150, 200]],
+    [30, []],
+  ])("with ticks of %d ms uses these slots of the clock: %j", (tickMs, expected) => {
+    const { clock, advance } = manualClock();
+    const slots: number[] = [];
+    const atSlot: Clock["atSlot"] = (timeMs, fn) => (slots.push(timeMs), clock.after(timeMs - clock.monotonicMs(), fn));
+    advance(67);
+    new Ticker({ clock: { ...clock, atSlot }, tickMs, limit: () => 2, onTick: () => undefined }).start();
+    for (let i = 0; i < 100; i++) advance(1);
+    expect(slots).toEqual(expected);
+  });
+
   test("after a stall ticks no more than allowed, and says what is missing until then", () => {
     const { clock, advance } = manualClock();
     let ticks = 0;
