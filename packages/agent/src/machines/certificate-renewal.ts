@@ -6,6 +6,7 @@ import type { Client } from "@steppe/client";
 import type { AgentTls } from "@steppe/peers";
 import type { ServerContext } from "@steppe/server-context";
 import {
+  BACKGROUND,
   Backoff,
   type Clock,
   defineErrors,
@@ -15,6 +16,7 @@ import {
   pause,
   type Random,
   SteppeError,
+  type Timer,
 } from "@steppe/shared";
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 import type { MachineCertificate } from "@steppe/structs";
@@ -71,6 +73,8 @@ export class CertificateRenewal {
   #server: ServerContext | undefined;
   #client: Client | undefined;
   readonly #loops: Promise<void>[] = [];
+  readonly #waitingLoops: (() => void)[] = [];
+  #checkTimer: Timer | undefined;
 
   private constructor(options: RenewalOptions, files: MachineFiles, identity: MachineIdentity) {
     this.#options = options;
@@ -138,6 +142,8 @@ export class CertificateRenewal {
 
   async stop(): Promise<void> {
     this.#stop.abort();
+    this.#checkTimer?.clear();
+    this.#wakeLoops();
     await Promise.all(this.#loops);
   }
 
@@ -175,8 +181,19 @@ export class CertificateRenewal {
       }
       const isDone = !wasNeeded || !isNeeded();
       if (isDone) backoff.reset();
-      await pause(clock, isDone ? CHECK_INTERVAL_MS : backoff.nextMs(), signal);
+      await (isDone ? this.#nextCheck() : pause(clock, backoff.nextMs(), signal));
     }
+  }
+
+  /** All loops wait for one repeating timer, which needs no wake-up of its own. */
+  #nextCheck(): Promise<void> {
+    if (this.#stop.signal.aborted) return Promise.resolve();
+    this.#checkTimer ??= this.#options.clock.every(CHECK_INTERVAL_MS, () => this.#wakeLoops(), BACKGROUND);
+    return new Promise((resolve) => this.#waitingLoops.push(resolve));
+  }
+
+  #wakeLoops(): void {
+    for (const wake of this.#waitingLoops.splice(0)) wake();
   }
 
   /** Renewing after a third of the lifetime leaves two thirds for an outage. A clock that was set back also renews. */
