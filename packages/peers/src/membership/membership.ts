@@ -31,6 +31,7 @@ import { IdentityHolders } from "./identity-holders.js";
 import { describeDetour, type Member, type MemberRecord, parseRecord, regionOf } from "./member.js";
 import { MemberList } from "./member-list.js";
 import type { MembershipOptions } from "./membership-options.js";
+import { ProbeSchedule } from "./probe-schedule.js";
 import { type Region, unreachedAddresses } from "./regions.js";
 import { retryJoin } from "./retry-join.js";
 
@@ -41,8 +42,8 @@ const FAIL_AFTER_MS = 3000;
 type Received = Partial<GossipMessage>;
 
 /**
- * Gossip membership: every server knows all servers of all regions. Each probes every other over one persistent
- * connection. A probe carries a digest, and if digests differ the full lists are exchanged (push-pull anti-entropy).
+ * Gossip membership: every server knows all servers of all regions. Each two probe each other over persistent
+ * connections. A probe carries a digest, and if digests differ the full lists are exchanged (push-pull anti-entropy).
  * With only dozens of servers a full mesh is cheap, and a change reaches all of them in one round.
  */
 export class Membership {
@@ -57,7 +58,7 @@ export class Membership {
   readonly #notices: ExclusionNotices;
   readonly #holders: IdentityHolders;
   #exclusion: Exclusion | undefined;
-  readonly #probing = new Set<string>();
+  readonly #probes: ProbeSchedule;
   /** The log version that each server last reported, by name. */
   readonly #logVersions = new Map<string, number>();
   /** Warnings that have been logged, so that each appears once. */
@@ -69,6 +70,7 @@ export class Membership {
 
   constructor(options: MembershipOptions) {
     this.#options = options;
+    this.#probes = new ProbeSchedule(options.self.name);
     this.#protection = { peers: options.peers, keys: options.keys };
     const addresses = new Set([...options.retryJoin, ...(options.remembered?.addresses ?? [])]);
     addresses.delete(options.self.serfAddress);
@@ -238,17 +240,11 @@ export class Membership {
     this.#setCluster(this.#options.cluster?.() ?? "");
     const consulDatacenter = this.#options.consulDatacenter?.() ?? "";
     if (consulDatacenter !== (this.#list.self().consulDatacenter ?? "")) this.#list.updateSelf({ consulDatacenter });
-    for (const member of this.#others()) {
-      if (this.#probing.has(member.name)) continue;
-      this.#probing.add(member.name);
-      inBackground(this.#probe(member).finally(() => this.#probing.delete(member.name)));
-    }
+    for (const member of this.#others())
+      this.#probes.startIfDue(member.name, this.#list.digest(), () => this.#probe(member));
     const unreached = unreachedAddresses(this.#options.regions?.() ?? [], this.#list.all());
-    for (const address of [...this.#conflicts.addresses(), ...unreached]) {
-      if (this.#probing.has(address)) continue;
-      this.#probing.add(address);
-      inBackground(this.join([address]).finally(() => this.#probing.delete(address)));
-    }
+    for (const address of [...this.#conflicts.addresses(), ...unreached])
+      this.#probes.start(address, () => this.join([address]));
   }
 
   async #ping(address: string, timeoutMs: number): Promise<Received> {
@@ -265,6 +261,7 @@ export class Membership {
       if (reply.from !== member.name) return this.#onOtherResponder(member, reply.from);
       this.#recordLogVersion(reply);
       if (reply.digest !== this.#list.digest()) await this.#exchange(member.serfAddress);
+      else this.#probes.recordReply(member.name, reply.digest);
       if (this.#list.markAlive(member.name, this.#options.clock.monotonicMs())) {
         this.#options.logger.info(`Server ${member.name} answers again`);
         this.#changed();
@@ -455,6 +452,7 @@ export class Membership {
     // A new server's ping must not revive the dead one of its name, whose cluster would then keep the region.
     const isKnown = isOther && (!sender || sender.id === this.#list.get(from)?.id);
     if (isKnown && this.#list.markAlive(from, this.#options.clock.monotonicMs(), host)) this.#changed();
+    if (isKnown && type === "ping") this.#probes.recordProbeFrom(from, request.digest);
     const reply: GossipMessage = { type, ...this.#sender, digest: this.#list.digest() };
     return type === "ping" ? reply : { ...reply, members: this.#list.records() };
   }
