@@ -151,8 +151,8 @@ unlessMissing(missing ?? missingPrograms("tc", "iptables")).describe("the period
     return execFileSync("unshare", args, { cwd: ROOT, env: { PATH: process.env.PATH }, encoding: "utf8" });
   }
 
-  test("starts five programs if nothing has changed", () => {
-    expect(onNode("console.log((await repair()).join());")).toBe("ip,iptables-save,bridge,tc,ip\n");
+  test("starts four programs if nothing has changed", () => {
+    expect(onNode("console.log((await repair()).join());")).toBe("ip,iptables-save,bridge,tc\n");
   });
 
   test("restores each part of the device", () => {

@@ -66,6 +66,10 @@ export class FailClosed {
   failure: string | undefined;
   /** Whether the fallback is in use. Undefined at first, when the route of an earlier agent may exist. */
   usesRoute: boolean | undefined;
+  /** Whether the kernel has accepted the routing rules, so that `readLinkState` can list them. */
+  hasPolicyRouting?: boolean;
+  /** Whether the state that `distrust` has just got has all routing rules. */
+  #hasSeenRules = false;
   readonly #remover: FilterRemover;
   /** The devices that are known to be closed. An allocation's gets a new, random name whenever it is created. */
   readonly #closed = new Set<string>();
@@ -76,7 +80,8 @@ export class FailClosed {
   }
 
   /** Has the next `sync` repair what the devices share. systemd-networkd deletes routing rules when it restarts. */
-  distrust(neighbors: LinkState["neighbors"]): void {
+  distrust({ neighbors, rules }: Pick<LinkState, "neighbors" | "rules">): void {
+    this.#hasSeenRules = areComplete(rules.map(({ priority }) => priority));
     this.#closed.delete(VXLAN_DEVICE);
     this.#remover.checkEntry(neighbors);
   }
@@ -103,14 +108,20 @@ export class FailClosed {
 
   async #closeShared({ layout, underlay }: NodeLinks, rewriteRules: () => Promise<unknown>): Promise<void> {
     const { range, gateway, own } = layout;
+    const hasRules = this.#hasSeenRules;
+    this.#hasSeenRules = false;
     await this.#remover.watch(layout);
     const usesRoute = !(await addFilters([VXLAN_DEVICE]));
     const isChange = usesRoute !== this.usesRoute;
     if (isChange) this.#closed.clear();
     // Without policy routing, the fallback's route would replace that of the main table.
-    await addRoutingRules().catch(async (error: unknown) => {
+    try {
+      if (!hasRules) await addRoutingRules();
+      this.hasPolicyRouting = true;
+    } catch (error) {
+      this.hasPolicyRouting = false;
       if (usesRoute || !(await addFilters([underlay.device], DROP_FORGED))) throw error;
-    });
+    }
     this.usesRoute = usesRoute;
     if (usesRoute) {
       if (isChange) await rewriteRules().then(() => validateSourcesByMark(vethsOf(layout)));
@@ -129,6 +140,7 @@ export class FailClosed {
   /** Call this after the devices are deleted, with which the filters and the route go. */
   async remove(): Promise<void> {
     this.#remover.stop();
+    this.#hasSeenRules = false;
     this.#closed.clear();
     const commands = ROUTING_RULES.toReversed().map((rule) => `rule del ${rule}\n`);
     await runProgram("ip", ["-force", "-batch", "-"], commands.join("")).catch(() => undefined);
@@ -153,9 +165,14 @@ async function validateSourcesByMark(devices: readonly string[]): Promise<boolea
   return (await Promise.allSettled(writes)).every(({ status }) => status === "fulfilled");
 }
 
+/** Whether the node's routing rules, which have these priorities, include all of `ROUTING_RULES`. */
+function areComplete(priorities: readonly number[]): boolean {
+  const isOwn = (priority: number): boolean => ROUTING_RULES.some((rule) => rule.startsWith(`pref ${priority} `));
+  return priorities.filter(isOwn).length === ROUTING_RULES.length;
+}
+
 async function addRoutingRules(): Promise<void> {
-  const isOwn = (line: string): boolean => ROUTING_RULES.some((rule) => rule.startsWith(`pref ${parseInt(line)} `));
-  if ((await ip("rule show")).split("\n").filter(isOwn).length === ROUTING_RULES.length) return;
+  if (areComplete((await ip("rule show")).split("\n").map((line) => parseInt(line)))) return;
   for (const rule of ROUTING_RULES)
     await ip(`rule add ${rule}`).catch((error: Error) => {
       if (!error.message.includes("File exists")) throw error;

@@ -40,6 +40,8 @@ interface Neighbor {
 /** What `ip` shows. The last three are those of the VXLAN device. */
 export interface LinkState {
   readonly links: readonly Link[];
+  /** The routing rules, if they were requested. */
+  readonly rules: readonly { readonly priority: number }[];
   /** The routes of all tables that are within the cluster's range, or contain it. */
   readonly routesNearRange: readonly Route[];
   readonly addresses: readonly Link[];
@@ -61,8 +63,12 @@ async function listTogether(commands: readonly string[]): Promise<never[][]> {
   return await Promise.all(commands.map((command) => list<never>("ip", `-4 ${command}`)));
 }
 
-/** @throws `networkFailed` */
-export async function readLinkState(range: string): Promise<LinkState> {
+/** The state has no rules if `ip` fails to list them. @throws `networkFailed` */
+export function readLinkState(range: string, withRules = false): Promise<LinkState> {
+  return withRules ? listState(range, true).catch(() => listState(range, false)) : listState(range, false);
+}
+
+async function listState(range: string, withRules: boolean): Promise<LinkState> {
   // Unlike /sys, this directory always belongs to the agent's network namespace.
   const hasDevice = existsSync(`/proc/sys/net/ipv4/conf/${VXLAN_DEVICE}`);
   const ofDevice = hasDevice ? ["route show", "neighbor show nud permanent", "address show"] : [];
@@ -70,13 +76,15 @@ export async function readLinkState(range: string): Promise<LinkState> {
     `route show table all root ${range}`,
     `route show table all match ${range}`,
     ...ofDevice.map((command) => `${command} dev ${VXLAN_DEVICE}`),
+    ...(withRules ? ["rule show"] : []),
     // It is last, because it sets the address family, which later commands of the batch could inherit.
     "link show",
   ];
   const lists = await listTogether(commands);
   const links = lists.pop() ?? [];
+  const rules = withRules ? (lists.pop() ?? []) : [];
   const [within = [], around = [], routes = [], neighbors = [], addresses = []] = lists;
-  return { links, routesNearRange: [...within, ...around], addresses, routes, neighbors };
+  return { links, rules, routesNearRange: [...within, ...around], addresses, routes, neighbors };
 }
 
 async function runBatch(program: "ip" | "bridge", commands: readonly string[]): Promise<void> {

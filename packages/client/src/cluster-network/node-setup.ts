@@ -175,7 +175,8 @@ export class LinuxSetup implements NetworkSetup {
   /** Returns whether firewall rules have changed. */
   async #applyAll({ layout, underlay, members }: WantedSetup, names: Chains): Promise<boolean> {
     const peers = peersOf(layout, underlay);
-    const state = layout.common === this.#linked ? undefined : await readLinkState(layout.range);
+    const { hasPolicyRouting } = this.#failClosed;
+    const state = layout.common === this.#linked ? undefined : await readLinkState(layout.range, hasPolicyRouting);
     if (state) {
       this.#groups.adopt(state);
       const hidden = peers.find(({ destination }) => rangeContains(layout.range, destination));
@@ -195,7 +196,7 @@ export class LinuxSetup implements NetworkSetup {
       const { mtu, isNew } = await syncLinks(layout, peers, underlay, state);
       this.mtu = mtu;
       if (isNew) this.#groups.distrust();
-      this.#failClosed.distrust(isNew ? [] : state.neighbors);
+      this.#failClosed.distrust(isNew ? { ...state, neighbors: [] } : state);
       this.#linked = layout.common;
     }
     return hasNewRules;
