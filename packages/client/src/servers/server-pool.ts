@@ -265,7 +265,11 @@ export class ServerPool {
     this.#pending.add(pending);
     // The probes of silent servers overlap, and each listens to the signal.
     if (heartbeat) setMaxListeners(0, attempt.signal);
-    const check = (): void => inBackground(this.#leaveIfSilent(address, attempt.signal));
+    let hasProbed = false;
+    const check = (): void => {
+      hasProbed = true;
+      inBackground(this.#leaveIfSilent(address, attempt.signal));
+    };
     const timer = heartbeat && this.#clock.every(heartbeat.slowAfterMs, check, BACKGROUND);
     try {
       return await send(address, attempt.signal);
@@ -273,8 +277,8 @@ export class ServerPool {
       this.#pending.delete(pending);
       signal?.removeEventListener("abort", abort);
       timer?.clear();
-      // Ends the probes. Aborting is slow, so other requests skip it.
-      if (timer !== undefined) abort();
+      // Ends the probes. Aborting is slow, so a request without any skips it.
+      if (hasProbed) abort();
     }
   }
 
