@@ -79,6 +79,9 @@ export class OutboundLink {
   #timer: Timer | undefined;
   #pingTimer: Timer | undefined;
   #unansweredPings = 0;
+  /** Whether a Raft message was sent since the last ping was due. */
+  #hasSentMessage = false;
+  #isPingWaiting = false;
   #nextId = 1;
   #lastReason = "";
   /** Two reasons can alternate, such as a timeout and an unreachable host. */
@@ -109,6 +112,8 @@ export class OutboundLink {
     const writer = this.#writer;
     if (!this.#ready || writer === undefined || writer.bufferedBytes > QUEUED_MESSAGE_BYTES_MAX) return false;
     writer.send(encodeMessage(message));
+    this.#hasSentMessage = true;
+    if (this.#isPingWaiting) this.#sendPing();
     return true;
   }
 
@@ -250,6 +255,14 @@ export class OutboundLink {
     if (this.#unansweredPings >= UNANSWERED_PINGS_MAX)
       return void this.#socket?.destroy(new Error("no answer to pings"));
     this.#unansweredPings++;
+    // Between a leader and a follower the next heartbeat is near. A ping in the same write wakes the peer only once.
+    if (this.#hasSentMessage) this.#isPingWaiting = true;
+    else this.#sendPing();
+    this.#hasSentMessage = false;
+  }
+
+  #sendPing(): void {
+    this.#isPingWaiting = false;
     this.#writer?.send(encodeFrame(FrameKind.ping, null));
   }
 

@@ -1,6 +1,6 @@
 import { type Server as HttpServer } from "node:http";
 
-import { type Logger, seededRandom, systemClock } from "@steppe/shared";
+import { type Clock, type Logger, seededRandom, systemClock } from "@steppe/shared";
 import type { Message } from "raft-ts";
 
 import { RpcTransport } from "../../src/rpc/transport.js";
@@ -23,7 +23,7 @@ export interface TestServer {
 export async function startTransport(
   id: number,
   handlers: Partial<RpcHandlers> = {},
-  options: { port?: number; region?: string; httpServer?: HttpServer; logger?: Logger } = {},
+  options: { port?: number; region?: string; httpServer?: HttpServer; logger?: Logger; clock?: Clock } = {},
 ): Promise<TestServer> {
   const messages: Message[] = [];
   const unreachable: number[] = [];
@@ -32,7 +32,7 @@ export async function startTransport(
     identity: { region: options.region ?? "global", id },
     host: "127.0.0.1",
     port: options.port ?? 0,
-    clock: systemClock,
+    clock: options.clock ?? systemClock,
     random,
     logger: options.logger ?? silentLogger,
     ...(options.httpServer === undefined ? {} : { httpServer: options.httpServer }),
