@@ -1,7 +1,7 @@
 import * as path from "node:path";
 import { crc32 } from "node:zlib";
 
-import { diskSpace, type DiskUnit, instantDiskSpace, locateFile, readMountTable } from "@steppe/linux";
+import { diskSpace, type DiskSpace, type DiskUnit, instantDiskSpace, locateFile, readMountTable } from "@steppe/linux";
 import { BACKGROUND, errorMessage, groupBy, inBackground, type Timer } from "@steppe/shared";
 
 import { diskLimits, reserveBytes } from "../config/disk-limits.js";
@@ -15,6 +15,8 @@ const INTERVAL_MS = 50;
 const SEARCH_INTERVAL_MS = 1000;
 /** Free space counts as unchanged while this share of it is left. */
 const UNCHANGED_SHARE = 0.99;
+
+type ReadSpace = () => Record<DiskUnit, DiskSpace>;
 
 export interface DiskPressureOptions extends ReliefOptions {
   /** The agent's data directory, which gets the reserve. */
@@ -39,6 +41,8 @@ export class DiskPressure {
   readonly #checks = new Set<Promise<void>>();
   /** For each watched file system, whether it is known to have so much room that its check can wait for a second. */
   readonly #roomTests: (() => boolean)[] = [];
+  /** By directory, for the file systems that can be read without the thread pool. */
+  readonly #instantReads = new Map<string, ReadSpace | undefined>();
   #timer: Timer | undefined;
   #round: Promise<void> | undefined;
   #searchAtMs = 0;
@@ -90,7 +94,7 @@ export class DiskPressure {
   /** Does not wait for what the checks do, which can take seconds. */
   async #check(): Promise<void> {
     for (const [directory, reliefs] of groupBy(this.#reliefs, ({ disk }) => disk.directory)) {
-      const space = await diskSpace(directory);
+      const space = this.#instantReads.get(directory)?.() ?? (await diskSpace(directory));
       for (const relief of reliefs) {
         const wasLow = relief.isLow;
         const check = relief
@@ -122,7 +126,9 @@ export class DiskPressure {
     if (device === undefined) return;
     this.#known.add(directory);
     if (this.#reliefs.some(({ disk }) => disk.device === device)) return;
-    this.#roomTests.push(await roomTest(directory, this.#options.minFreeMB));
+    const read = await instantDiskSpace(directory).catch(() => undefined);
+    this.#instantReads.set(directory, read);
+    this.#roomTests.push(read ? roomTest(read, this.#options.minFreeMB) : () => false);
     for (const unit of UNITS) {
       // A device can have another number after a reboot.
       const file = path.join(this.#options.stateDirectory, `disk-${unit}-${crc32(directory).toString(16)}.json`);
@@ -150,9 +156,7 @@ export class DiskPressure {
 }
 
 /** The test passes while the file system is far from full, and has lost no noticeable space since it last failed. */
-async function roomTest(directory: string, minFreeMB: DiskPressureOptions["minFreeMB"]): Promise<() => boolean> {
-  const read = await instantDiskSpace(directory).catch(() => undefined);
-  if (read === undefined) return () => false;
+function roomTest(read: ReadSpace, minFreeMB: DiskPressureOptions["minFreeMB"]): () => boolean {
   let floor = { bytes: Infinity, inodes: Infinity };
   return () => {
     try {
