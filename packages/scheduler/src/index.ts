@@ -1,11 +1,5 @@
 export { SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
-export {
-  availability,
-  DisruptionBudget,
-  isKnownToServe,
-  isRestarting,
-  withoutSilentCopies,
-} from "./availability.js";
+export { availability, DisruptionBudget, isKnownToServe, isRestarting, withoutSilentCopies } from "./availability.js";
 export { StopReason } from "./reconciliation/stop-reasons.js";
 export { constraintHolds, describeConstraint, resolveTarget } from "./nodes/constraints.js";
 export { admittedChildren, isWaiting, waitingChildren } from "./reconciliation/launch-queue.js";
