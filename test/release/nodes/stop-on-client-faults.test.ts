@@ -2,16 +2,20 @@
 import { spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 
 import { afterAll, afterEach, beforeAll, expect, test } from "@jest/globals";
 
 import { Engines, missingForEngines } from "../../support/containers/engines.js";
+import { listProcessesOf } from "../../support/leaks.mjs";
 import {
   awaitExit,
+  awaitSeconds,
   DEADLINE_PATIENCE_MS,
   notingTask,
   outcomeOf,
   stopAfter,
+  STOPPED,
 } from "../../support/node-agent/client-stops.js";
 import { block, IDLE, Machine } from "../../support/node-agent/machine.js";
 import { unlessMissing } from "../../support/prerequisite.js";
@@ -64,6 +68,38 @@ test.each([
       expect([name, machine.lines(name).length, (await machine.allocation(name)).ID]).toEqual([name, 1, ids[name]]);
       expect(finished).toMatchObject({ Status: "complete" });
     }
+  },
+);
+
+/** As the OOM killer does, which spares the small keeper. Resolves when the next watchdog runs. */
+async function killOnlyWatchdog(): Promise<void> {
+  const find = () =>
+    listProcessesOf([join(machine.dataDir, "client/watchdog")]).find(({ pid }) =>
+      spawnSync("ps", ["-o", "comm=", "-p", `${pid}`]).stdout.includes("steppe-watchdog"),
+    )?.pid;
+  const first = await until(find, "the watchdog");
+  process.kill(first, "SIGKILL");
+  await until(() => ![undefined, first].includes(find()), "the next watchdog");
+}
+
+test.each(["SIGKILL", "SIGSTOP"] as const)(
+  "a watchdog that is killed, before and during a stop, still stops the tasks of an agent that got %s",
+  async (signal) => {
+    machine = await Machine.start();
+    const id = await run("web", stopAfter("3s") + notingTask(machine, "web", 'kill_timeout = "8s"', ":"));
+    // With an agent, the successor gets the renewals.
+    await killOnlyWatchdog();
+    await awaitSeconds(machine, "web", 25);
+    if (signal === "SIGKILL") await machine.cluster.kill("node", signal);
+    else machine.cluster.signal("node", signal);
+    await killOnlyWatchdog();
+    await until(() => machine.lines("web-signals").length > 0, "the signal", DEADLINE_PATIENCE_MS);
+    await killOnlyWatchdog();
+    await awaitExit(machine, "web");
+
+    if (signal === "SIGKILL") machine.startAgent();
+    else machine.cluster.signal("node", "SIGCONT");
+    expect([await outcomeOf(machine, id, "web"), machine.lines("web-signals")]).toEqual([STOPPED, ["TERM"]]);
   },
 );
 

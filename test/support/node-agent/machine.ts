@@ -87,7 +87,7 @@ export class Machine {
     this.#boots++;
   }
 
-  /** Returns how many there were. */
+  /** Kills the watchdog and its keeper. Returns how many processes there were. */
   killWatchdog(): number {
     return killProcessesOf(join(this.dataDir, "client/watchdog"));
   }

@@ -1,5 +1,6 @@
 // Starts and watches the processes that outlive the agent.
 import { type ChildProcessByStdio, spawn } from "node:child_process";
+import { dirname } from "node:path";
 import type { Readable, Writable } from "node:stream";
 
 import { closeDescriptors } from "@steppe/drivers";
@@ -16,11 +17,14 @@ export const KILLED = "killed";
 /**
  * The keeper only waits, so it uses no processor time, and the OOM killer prefers its far larger process. Any other end
  * than by SIGKILL or SIGTERM would repeat itself, and is left to the agent. The subshell takes the SIGPIPE of an agent
- * that has exited. The two files are those of `KeptState`.
+ * that has exited. The two files are those of `KeptState`. Without them the process runs once.
  */
-const KEEPER = `PATH=${PROGRAM_PATH} file=$1.kept.$$
+const KEEPER = `PATH=${PROGRAM_PATH} template=$1/steppe-kept.XXXXXX
 shift
-command exec 3<>"$file.3" 4<>"$file.4" && rm "$file.3" "$file.4" || exit 1
+a=$(mktemp "$template") && b=$(mktemp "$template") && command exec 3<>"$a" 4<>"$b"
+status=$?
+rm -f "$a" "$b"
+[ $status = 0 ] || { "$@" 3</dev/null 4</dev/null; exit; }
 while :; do
   "$@"
   status=$?
@@ -46,15 +50,16 @@ export const keeperPrefix = async (): Promise<string[]> => [
 
 /**
  * Starts `node PROGRAM SOCKET` under a keeper: a shell that starts it again after a kill, with the same pipes, also
- * while no agent runs. Returns the keeper, which leads the process group of both. Only the agent's user may be able to
- * enter the socket's directory.
+ * while no agent runs. Returns the keeper, which leads the process group of both. The kept state uses the file system
+ * of `stateDirectory`.
  */
 export const startKept = (
   prefix: readonly string[],
   program: string,
   socketFile: string,
   cwd: string,
-): DetachedProcess => detach([...prefix, socketFile, ...nodeCommand(program), socketFile], cwd, { KEEPER });
+  stateDirectory = dirname(socketFile),
+): DetachedProcess => detach([...prefix, stateDirectory, ...nodeCommand(program), socketFile], cwd, { KEEPER });
 
 export function killKept(keeper: DetachedProcess | undefined): void {
   try {

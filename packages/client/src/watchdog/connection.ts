@@ -9,10 +9,18 @@ import { systemClock } from "@steppe/shared";
 import { findPackageFile } from "@steppe/shared/package-file";
 import { readMessages } from "@steppe/sidecar";
 
-import { startDetached, watchHeartbeats } from "../name-server/detached-process.js";
+import { keeperPrefix, startKept, watchHeartbeats } from "../name-server/detached-process.js";
 import { MESSAGE_CHARACTERS_MAX, type Orders, type Report, SOCKET_FILE, type WatchedTask } from "./messages.js";
 
 const MISSED_HEARTBEATS_MAX = { starting: 30, running: 10 };
+/** The watchdog saves each renewal for its successor, and must not wait for a disk. */
+const MEMORY_DIRECTORY = "/dev/shm";
+
+export interface WatchdogListener {
+  onReport(report: Report): void;
+  /** The process has exited, or was killed. Its successor does not report on this connection. */
+  onExit(): void;
+}
 
 /** The agent's connection to the watchdog's process. */
 export class WatchdogConnection {
@@ -25,12 +33,16 @@ export class WatchdogConnection {
   #sentTasks = "";
   #hasReported = false;
 
-  private constructor(input: Readable, output: Writable, onReport: (report: Report) => void) {
-    this.#input = input.on("error", () => undefined).on("close", () => this.close());
+  private constructor(input: Readable, output: Writable, listener: WatchdogListener) {
+    const onExit = (): void => listener.onExit();
+    this.#input = input
+      .on("error", onExit)
+      .on("end", onExit)
+      .on("close", () => this.close());
     this.#output = output.on("error", () => undefined);
     readMessages(input, MESSAGE_CHARACTERS_MAX, (message) => {
       this.#hasReported = true;
-      onReport(message as Report);
+      listener.onReport(message as Report);
     });
     this.greeted = new Promise((resolve) => input.once("data", () => resolve()).once("close", resolve));
     watchHeartbeats(input, systemClock, MISSED_HEARTBEATS_MAX, () => {
@@ -40,13 +52,13 @@ export class WatchdogConnection {
   }
 
   /** Returns undefined unless a watchdog listens. It writes nothing to the disk. */
-  static async find(directory: string, onReport: (report: Report) => void): Promise<WatchdogConnection | undefined> {
+  static async find(directory: string, listener: WatchdogListener): Promise<WatchdogConnection | undefined> {
     const handle = await openDirectory(directory).catch(() => undefined);
     if (!handle) return undefined;
     // The socket's full path can be too long.
     const socket = connect(path.join(descriptorPath(handle), SOCKET_FILE));
     const connection = await once(socket, "connect").then(
-      () => new WatchdogConnection(socket, socket, onReport),
+      () => new WatchdogConnection(socket, socket, listener),
       () => undefined,
     );
     await handle.close();
@@ -54,12 +66,14 @@ export class WatchdogConnection {
   }
 
   /** An earlier watchdog exits when this one has taken its socket. */
-  static async start(directory: string, onReport: (report: Report) => void): Promise<WatchdogConnection> {
+  static async start(directory: string, listener: WatchdogListener): Promise<WatchdogConnection> {
     await mkdir(directory, { recursive: true, mode: 0o700 });
-    const child = startDetached(findPackageFile("@steppe/client/watchdog", import.meta.url), [], directory);
+    const program = findPackageFile("@steppe/client/watchdog", import.meta.url);
+    const child = startKept(await keeperPrefix(), program, SOCKET_FILE, directory, MEMORY_DIRECTORY);
     await once(child, "spawn");
     child.unref();
-    return new WatchdogConnection(child.stdout, child.stdin, onReport);
+    // The keeper's line about a kill is no message, and ends this connection. The next one repeats all orders.
+    return new WatchdogConnection(child.stdout, child.stdin, listener);
   }
 
   /** The process reports only once it has its socket. What the kernel has taken reaches it even if the agent dies. */

@@ -4,8 +4,8 @@ import { uptime } from "node:os";
 import type { TaskLocation } from "@steppe/drivers";
 
 export const MESSAGE_CHARACTERS_MAX = 64 * 1024 * 1024;
-/** Both are in the watchdog's directory. */
-export const [SOCKET_FILE, STOPS_FILE] = ["socket", "stops.json"];
+/** These are in the watchdog's directory. */
+export const [SOCKET_FILE, STOPS_FILE, DUE_FILE] = ["socket", "stops.json", "heartbeat.json"];
 
 /** The clock of all messages. It is the same for all processes, cannot be set, and counts a suspend. */
 export const uptimeMs = (): number => uptime() * 1000;

@@ -1,17 +1,15 @@
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import * as path from "node:path";
 
 import { type Clock, errorMessage, inBackground, type Logger, pause, systemClock, WriteBack } from "@steppe/shared";
 import { parseChecked } from "@steppe/shared/checksum";
-import { readIfExists } from "@steppe/shared/small-file";
 
-import { WatchdogConnection } from "./connection.js";
+import { WatchdogConnection, type WatchdogListener } from "./connection.js";
 import { readDue, writeDue } from "./due-file.js";
-import { type Report, STOPS_FILE, type TaskStop, uptimeMs, type WatchedTask } from "./messages.js";
+import { DUE_FILE, type Report, STOPS_FILE, type TaskStop, uptimeMs, type WatchedTask } from "./messages.js";
 import type { Watchdog } from "./watchdog.js";
 
-const DUE_FILE = "heartbeat.json";
 /** How long a stalled watchdog may delay the agent's start. */
 const GREETING_WAIT_MS = 2000;
 /** A watchdog that keeps failing, as on a disk without room for its socket, is started twice in this time. */
@@ -24,6 +22,11 @@ export class NodeWatchdog implements Watchdog {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #upkeep = new WriteBack(() => this.#keepUp());
+  readonly #events: WatchdogListener = {
+    onReport: (report) => this.#accept(report),
+    // If this agent has stood still, a successor can have stopped tasks meanwhile.
+    onExit: () => this.#readStops(),
+  };
   #connection: WatchdogConnection | undefined;
   #hasDirectory: boolean;
   #tasks: readonly WatchedTask[] = [];
@@ -46,13 +49,12 @@ export class NodeWatchdog implements Watchdog {
   static async open(directory: string, clock: Clock, logger: Logger): Promise<NodeWatchdog> {
     const watchdog = new NodeWatchdog(directory, clock, logger);
     if (!watchdog.#hasDirectory) return watchdog;
-    const connection = await WatchdogConnection.find(directory, (report) => watchdog.#accept(report));
+    const connection = await WatchdogConnection.find(directory, watchdog.#events);
     watchdog.#connection = connection;
     if (connection) await pause(systemClock, GREETING_WAIT_MS, new AbortController().signal, connection.greeted);
     // The files come second, because a watchdog that has just exited has written its stops before.
-    const text = await readIfExists(path.join(directory, STOPS_FILE)).catch(() => "");
-    const stops = parseChecked<Pick<Report, "stops">>(text ?? "")?.stops ?? [];
-    watchdog.#accept({ dueMs: await readDue(path.join(directory, DUE_FILE), clock), stops });
+    watchdog.#readStops();
+    watchdog.#accept({ dueMs: await readDue(path.join(directory, DUE_FILE), clock), stops: [] });
     return watchdog;
   }
 
@@ -97,6 +99,18 @@ export class NodeWatchdog implements Watchdog {
     if (dueMs !== undefined) this.earlierDueMs = Math.max(dueMs - this.#offsetMs, this.earlierDueMs ?? -Infinity);
   }
 
+  /** It is synchronous, so that the agent knows of each stop before it handles that task's exit. */
+  #readStops(): void {
+    let text: string;
+    try {
+      text = readFileSync(path.join(this.#directory, STOPS_FILE), "utf8");
+    } catch {
+      // No watchdog has stopped a task.
+      return;
+    }
+    this.#accept({ dueMs: undefined, stops: parseChecked<Pick<Report, "stops">>(text)?.stops ?? [] });
+  }
+
   #flush(): Promise<void> {
     return this.#upkeep.flush().catch((error: unknown) => {
       this.#logger.warn("cannot look after the watchdog of stop_on_client_after", { error: errorMessage(error) });
@@ -122,14 +136,14 @@ export class NodeWatchdog implements Watchdog {
   }
 
   async #connect(): Promise<void> {
-    const onReport = (report: Report): void => this.#accept(report);
     const earlier = this.#connection;
-    const found = earlier?.state === "stalled" ? undefined : await WatchdogConnection.find(this.#directory, onReport);
+    const found =
+      earlier?.state === "stalled" ? undefined : await WatchdogConnection.find(this.#directory, this.#events);
     if (found) return void (this.#connection = found);
     const nowMs = systemClock.monotonicMs();
     if (nowMs - (this.#startTimesMs.at(-2) ?? -Infinity) < START_WINDOW_MS) return;
     this.#startTimesMs = [...this.#startTimesMs.slice(-1), nowMs];
     if (earlier) this.#logger.warn("the watchdog of stop_on_client_after has exited or stalled, and is started again");
-    this.#connection = await WatchdogConnection.start(this.#directory, onReport);
+    this.#connection = await WatchdogConnection.start(this.#directory, this.#events);
   }
 }

@@ -21,6 +21,11 @@ interface FollowedTask extends WatchedTask {
   readonly lastDueMs: number | undefined;
 }
 
+/** What a successor needs to continue. It can be of a later release, so fields are only ever added. */
+export interface SavedSchedule extends Report {
+  readonly tasks: readonly FollowedTask[];
+}
+
 const keyOf = ({ allocationId, task }: WatchedTask | TaskStop): string => `${allocationId}/${task}`;
 /** Identifies one start of a task. */
 function runOf(location: TaskLocation): string {
@@ -49,9 +54,21 @@ export class StopSchedule {
     return { dueMs: this.#dueMs, stops: [...this.#stops.values()] };
   }
 
+  get saved(): SavedSchedule {
+    return { ...this.report, tasks: [...this.#tasks.values()] };
+  }
+
   /** No task is left to stop. */
   get isIdle(): boolean {
     return [...this.#tasks.values()].every(({ location }) => !location || this.#runs.get(runOf(location)) === "exited");
+  }
+
+  /** Continues the work of a killed watchdog. Call this before any orders. */
+  restore({ dueMs, stops, tasks }: SavedSchedule): void {
+    this.#dueMs = dueMs;
+    for (const stop of stops) this.#stops.set(keyOf(stop), stop);
+    for (const task of tasks)
+      this.#tasks.set(keyOf(task), { ...task, isSignalled: task.isSignalled || this.#stops.has(keyOf(task)) });
   }
 
   follow({ dueMs, tasks }: Orders): void {
