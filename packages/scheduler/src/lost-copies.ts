@@ -34,7 +34,7 @@ export function mayServeUntilReplaced(alloc: Allocation): boolean {
 /** Whether a lost copy gets calls while no other serves. A node that sends them first probes the copy's machine. */
 export function isLastResort(view: ReadView, alloc: Allocation): boolean {
   const node = view.get("nodes", alloc.NodeID);
-  if (!node || !(isUnreachableNode(node) ? hasServedUntilLost(node, alloc) : awaitsChecks(alloc))) return false;
+  if (!node || !(isUnreachableNode(node) ? hasServedUntilLost(node, alloc) : runsSinceLoss(alloc))) return false;
   const job = view.get("jobs", jobKey(alloc.Namespace, alloc.JobID));
   const group = findGroup(job, alloc.TaskGroup);
   if (!job || !group || job.Stop || group.Count === 0 || job.CreateIndex !== alloc.Job.CreateIndex) return false;
@@ -46,14 +46,23 @@ function hasServedUntilLost(node: Node, alloc: Allocation): boolean {
   // The registrations end with the node, before the scheduler has marked its allocations.
   const isAboutToBeLost = node.Status === NodeStatus.down && !terminalStatus(alloc);
   if (alloc.ClientStatus !== AllocClientStatus.lost && !isAboutToBeLost) return false;
-  const lastReport = { ...alloc, ClientStatus: AllocClientStatus.running, DesiredStatus: AllocDesiredStatus.run };
-  return hasStarted(alloc) && availability(lastReport, Infinity) === "serving";
+  return hasServedAtLastReport(alloc);
 }
 
-/** Whether a returning node has kept the copy, whose tasks still run and have not been checked again yet. */
-function awaitsChecks(alloc: Allocation): boolean {
+/** An agent that has just started has not run the checks yet. If it leaves again, the earlier verdict has to do. */
+export function hasServedAtLastReport(alloc: Allocation): boolean {
+  const lastReport = { ...alloc, ClientStatus: AllocClientStatus.running, DesiredStatus: AllocDesiredStatus.run };
+  const last = availability(lastReport, Infinity);
+  return hasStarted(alloc) && (last === "serving" || (last === "unknown" && alloc.DeploymentStatus?.Healthy === true));
+}
+
+/**
+ * Whether a returning node has kept the copy, whose tasks still run. It takes a while until the node has checked them
+ * again, and has registered their services.
+ */
+function runsSinceLoss(alloc: Allocation): boolean {
   const lost = alloc.AllocStates?.findLast(({ Value }) => Value === AllocClientStatus.lost);
-  if (!lost || availability(alloc, Infinity) !== "unknown" || !hasStarted(alloc)) return false;
+  if (!lost || availability(alloc, Infinity) === "down" || !hasStarted(alloc)) return false;
   const startsMs = Object.values(alloc.TaskStates ?? {}).map(({ StartedAt }) => parseTimestampMs(StartedAt ?? "") ?? 0);
   return startsMs.every((startMs) => startMs <= (parseTimestampMs(lost.Time) ?? 0));
 }

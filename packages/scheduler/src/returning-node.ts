@@ -6,7 +6,6 @@ import {
   allocationAmounts,
   AllocClientStatus,
   csiUses,
-  DrainStatus,
   findGroup,
   isCanary,
   isUnreachableNode,
@@ -14,7 +13,6 @@ import {
   JobType,
   nameIndex,
   type Node,
-  NodeEligibility,
   serverTerminal,
   terminalStatus,
 } from "@steppe/structs";
@@ -23,31 +21,12 @@ import { areInterchangeable, isKnownToServe } from "./availability.js";
 import { isLastResort } from "./lost-copies.js";
 import { GroupFeasibility } from "./nodes/feasibility.js";
 import { QuotaBudget, quotaOf } from "./nodes/quotas.js";
+import { outageIndex, wasDrainedInOutage } from "./outages.js";
 import { isOfVersion } from "./reconciliation/classification.js";
 import { stopsOnClient, survivesDisconnect } from "./reconciliation/disconnection.js";
 import { hasSlot } from "./reconciliation/displaced-copies.js";
 import { StopReason } from "./reconciliation/stop-reasons.js";
 import { needsReplacement } from "./reconciliation/task-changes.js";
-import { parseTimestampMs } from "./timestamps.js";
-
-/** The events with which the leader gives up a node. The second one makes a disconnected node `down`. */
-export const OutageEvent = { missed: "Node heartbeat missed", expired: "Node has not reconnected" } as const;
-
-/** The index at which the present outage began. `LastMissedHeartbeatIndex` rises again with its second event. */
-function outageIndex({ Events, LastMissedHeartbeatIndex: index }: Node): number {
-  const hasExpired = Events.some(
-    ({ Message, CreateIndex }) => Message === OutageEvent.expired && CreateIndex === index,
-  );
-  if (!hasExpired) return index;
-  return Events.filter(({ Message }) => Message === OutageEvent.missed).at(-1)?.CreateIndex ?? index;
-}
-
-/** When the servers gave the node up. `StatusUpdatedAt` changes again when a disconnected node becomes `down`. */
-export function outageStartMs(node: Node): number {
-  const index = outageIndex(node);
-  const event = node.Events.find(({ CreateIndex }) => CreateIndex === index);
-  return parseTimestampMs(event?.Timestamp ?? "") ?? node.StatusUpdatedAt * 1000;
-}
 
 /** The allocations that were given up only because the node went down this time. Empty for a node that is up. */
 export function lostWithNode(view: ReadView, node: Node): Allocation[] {
@@ -64,13 +43,13 @@ export function lostWithNode(view: ReadView, node: Node): Allocation[] {
 /**
  * The lost allocations that a returning node keeps: those that the job still wants there, and whose replacements have
  * not started, or have failed. The job's next evaluation stops such a replacement. A copy that has been getting calls
- * is also kept while its replacement runs but does not serve: see `resolveReconnects`.
+ * is also kept while its replacement does not serve, on a drained node too: see `resolveReconnects`.
  *
  * @param described the node as its agent describes it now
  */
 export function keptByReturningNode(view: ReadView, node: Node, described: Node): Allocation[] {
   const sinceIndex = outageIndex(node);
-  if (wasDrainedInOutage(node)) return [];
+  const isDrained = wasDrainedInOutage(node);
   const budgets = new Map<string, QuotaBudget | undefined>();
   const fitsQuota = (alloc: Allocation): boolean => {
     const quota = quotaOf(view, alloc.Namespace);
@@ -95,6 +74,8 @@ export function keptByReturningNode(view: ReadView, node: Node, described: Node)
     const [running, serving] = [completeGroups(job, allocs), completeGroups(job, allocs.filter(serves))];
     const isNeeded = (alloc: Allocation): boolean => {
       const getsCalls = isLastResort(view, alloc);
+      const isLeaving = isDrained || alloc.DesiredTransition?.Migrate === true;
+      if (isLeaving && !(getsCalls && (hasReplacement(alloc) || !isDrained))) return false;
       if (!getsCalls && needsReplacement(alloc.Job, job, alloc.TaskGroup)) return false;
       if (successors(alloc).some(getsCalls ? serves : hasTakenOver)) return false;
       return isCanary(alloc) || !(getsCalls ? serving : running).has(alloc.TaskGroup);
@@ -117,17 +98,6 @@ function completeGroups(job: Job, allocs: readonly Allocation[]): Set<string> {
   return new Set(complete.map(({ Name }) => Name));
 }
 
-/** A drain of a node that is down ends at once, because the node looks empty. An earlier drain does not count. */
-export function wasDrainedInOutage(node: Node): boolean {
-  const { DrainStrategy, SchedulingEligibility, LastDrain, Events } = node;
-  return (
-    DrainStrategy !== null ||
-    (SchedulingEligibility === NodeEligibility.ineligible &&
-      LastDrain?.Status === DrainStatus.complete &&
-      Events.some(({ Subsystem, CreateIndex }) => Subsystem === "Drain" && CreateIndex >= outageIndex(node)))
-  );
-}
-
 /**
  * `lost_after` has passed if the allocation is lost, and `stop_on_client_after` if it has a replacement. Another node
  * may have taken a CSI volume.
@@ -137,7 +107,7 @@ const canContinue = (alloc: Allocation): boolean =>
 
 function isWanted(view: ReadView, job: Job, alloc: Allocation, node: Node, hasReplacement: boolean): boolean {
   const [group, index] = [findGroup(job, alloc.TaskGroup), Math.max(nameIndex(alloc), 0)];
-  if (!group || !hasSlot(alloc, group) || alloc.DesiredTransition?.Migrate === true) return false;
+  if (!group || !hasSlot(alloc, group)) return false;
   if (alloc.Job.CreateIndex !== job.CreateIndex) return false;
   // A new version of batch work runs again, even with the same tasks.
   const isBatch = job.Type === JobType.batch || job.Type === JobType.sysbatch;

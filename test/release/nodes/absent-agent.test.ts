@@ -95,6 +95,8 @@ unlessMissing(missingForSite).describe("a machine without its agent, with the se
       ["nginx", "the agent returns"],
       ["app", "it is released"],
       ["nginx", "it is released"],
+      ["app", "the agent has left just after its start, and returns"],
+      ["app", "the node is drained, and the agent returns"],
     ])("%s, if %s meanwhile", async (service, event) => {
       const { cluster } = site;
       const runs = async (one: Machine) =>
@@ -108,11 +110,15 @@ unlessMissing(missingForSite).describe("a machine without its agent, with the se
         );
       const isReplaced = async () => (await replacement())?.TaskStates[service].Health === "healthy";
       const sinceMs = Date.now();
+      if (event.includes("after its start")) await owner.type("systemctl restart steppe");
       await owner.type("systemctl stop steppe");
       await until(replacement, "the start of the replacement");
-      if (event === "the agent returns") {
+      const nodes = () => cluster.request<NodeListStub[]>("/v1/nodes", { via });
+      const { ID } = (await nodes()).find(({ Name }) => Name === owner.name);
+      const onNode = (command: string) => via.type(`steppe node ${command} ${ID} 2>&1`);
+      if (event.includes("drained")) await onNode("drain -enable -yes -detach");
+      if (event.endsWith("returns")) {
         await owner.type("systemctl start steppe");
-        const nodes = () => cluster.request<NodeListStub[]>("/v1/nodes", { via });
         await until(async () => (await nodes()).every(({ Status }) => Status === "ready"), "the node's return");
         expect(await isReplaced()).toBe(false);
       } else if (event === "it is released") {
@@ -123,6 +129,7 @@ unlessMissing(missingForSite).describe("a machine without its agent, with the se
       expect(await failuresSince(sinceMs)).toEqual([]);
       await owner.type("systemctl start steppe");
       await until(async () => (await site.containers()).length === 2, "the end of the lost copies");
+      await onNode("eligibility -enable");
       await cluster.waitUntilHealthy();
       expect(await failuresSince(sinceMs)).toEqual([]);
     });

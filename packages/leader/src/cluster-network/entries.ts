@@ -1,5 +1,11 @@
 // What the cluster network should hold, by the rest of the state. `Assigned` is left to `assignments.ts`.
-import { availability, isKnownToServe, isLastResort } from "@steppe/scheduler";
+import {
+  availability,
+  hasServedAtLastReport,
+  isKnownToServe,
+  isLastResort,
+  mayServeUntilReplaced,
+} from "@steppe/scheduler";
 import { groupBy } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
@@ -72,29 +78,36 @@ export function groupEntries(view: ReadView, Namespace: string, JobID: string): 
     JobIndex,
     Aliases: aliases.get(TaskGroup) ?? [],
     ...allTargetsOf(view, byGroup.get(TaskGroup) ?? []),
-    ...lostTargetsOf(view, byGroup.get(TaskGroup) ?? []),
     Assigned: "",
   }));
 }
 
-function allTargetsOf(view: ReadView, allocs: readonly Allocation[]): Pick<GroupEntry, "Targets" | "SilentTargets"> {
+type AllTargets = Pick<GroupEntry, "Targets" | "SilentTargets" | "LostTargets">;
+
+function allTargetsOf(view: ReadView, allocs: readonly Allocation[]): AllTargets {
   const Targets = targetsOf(view, allocs);
   const isAway = ({ NodeID }: Allocation): boolean => {
     const node = view.get("nodes", NodeID);
     return node !== undefined && isUnresponsiveNode(node);
   };
-  const silent = allocs
-    .filter(isAway)
-    .map(addressOf)
-    .filter((address) => isAddress(address) && !Targets.includes(address));
-  if (Targets.length === 0 || silent.length === 0) return { Targets };
-  return { Targets, SilentTargets: silent.sort().slice(0, TARGETS_MAX) };
-}
-
-function lostTargetsOf(view: ReadView, allocs: readonly Allocation[]): Pick<GroupEntry, "LostTargets"> {
-  const lost = allocs.filter((alloc) => isLastResort(view, alloc) && isAddress(addressOf(alloc)));
-  if (lost.length === 0 || allocs.some((alloc) => isKnownToServe(view, alloc, Infinity))) return {};
-  return { LostTargets: lost.map(addressOf).sort().slice(0, TARGETS_MAX) };
+  const isLeftOut = (alloc: Allocation): boolean =>
+    isAway(alloc) && isAddress(addressOf(alloc)) && !Targets.includes(addressOf(alloc));
+  const silent = allocs.filter(isLeftOut).map(addressOf);
+  // A copy that is only starting must not take the calls of one whose agent has just left.
+  const isPassedOver = (alloc: Allocation): boolean =>
+    isLeftOut(alloc) &&
+    !terminalStatus(alloc) &&
+    !isLeaving(alloc) &&
+    hasServedAtLastReport(alloc) &&
+    mayServeUntilReplaced(alloc);
+  const lost = allocs.some((alloc) => isKnownToServe(view, alloc, Infinity))
+    ? []
+    : allocs.filter((alloc) => isAddress(addressOf(alloc)) && (isLastResort(view, alloc) || isPassedOver(alloc)));
+  return {
+    Targets,
+    ...(Targets.length > 0 && silent.length > 0 && { SilentTargets: silent.sort().slice(0, TARGETS_MAX) }),
+    ...(lost.length > 0 && { LostTargets: lost.map(addressOf).sort().slice(0, TARGETS_MAX) }),
+  };
 }
 
 /**

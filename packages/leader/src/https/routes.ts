@@ -45,13 +45,19 @@ export function lostInstancesOf(view: ReadView, route: string, namespace: string
     .byIndex("jobs", "byDomain", splitRoute(route).domain)
     .filter(({ Namespace }) => Namespace === namespace)
     .flatMap((job) => view.byIndex("allocations", "byJob", jobKey(namespace, job.ID)).map((alloc) => ({ job, alloc })))
-    .filter(({ alloc }) => isLastResort(view, alloc))
+    .filter(({ alloc }) => isLastResort(view, alloc) && !failsCheck(view, alloc, route))
     .flatMap(({ job, alloc }) => {
       const group = findGroup(job, alloc.TaskGroup);
       const services = group ? httpsServicesOf(group).filter(({ HTTPS }) => HTTPS?.includes(route)) : [];
       return services.flatMap((service) => instanceOf(alloc, service) ?? []);
     });
 }
+
+/** A readiness check does not affect the allocation's health. */
+const failsCheck = (view: ReadView, { ID }: Allocation, route: string): boolean =>
+  view
+    .byIndex("serviceRegistrations", "byAlloc", ID)
+    .some(({ HTTPS, Checks }) => HTTPS?.includes(route) && Checks?.some(({ Status }) => Status === "critical"));
 
 /**
  * Undefined if only the node knew the address, such as one from a variable. Also undefined for a port in the node's own

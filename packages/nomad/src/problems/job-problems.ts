@@ -167,7 +167,7 @@ function examine(view: ReadView, job: Job, health: JobHealth, nowMs: number): Ve
   const byId = new Map(facts.allocations.map((alloc) => [alloc.ID, alloc]));
   const previousOf = (alloc: Allocation): Allocation | undefined => byId.get(alloc.PreviousAllocation ?? "");
   const evidence = { ...facts, health, current, problems, previousOf, successNs: success?.ModifyTime ?? 0 };
-  const working = workingCopies(evidence);
+  const working = withOutgoingCopies(evidence, workingCopies(evidence));
   const withoutCopy = groupsDown(job, current, working);
   const found = causeOf(view, evidence);
   const cause = (!found || found.isFading) && isStillDown(view, evidence, withoutCopy) ? NOT_RECOVERED : found;
@@ -200,6 +200,15 @@ function workingCopies(evidence: Evidence): Allocation[] {
       ? hasStoppedCrashing({ allocations: attempts, current: [alloc], nowMs })
       : kind === "unhealthy";
   });
+}
+
+/** Adds the copies that serve until their replacements do, as in a move with `start_first`. */
+function withOutgoingCopies({ allocations, current, isSilent }: Evidence, working: Allocation[]): Allocation[] {
+  const [present, names] = [new Set(current), new Set(working.map(({ Name }) => Name))];
+  const outgoing = allocations.filter(
+    (alloc) => !present.has(alloc) && !names.has(alloc.Name) && isServing(alloc) && !isSilent?.(alloc.NodeID),
+  );
+  return [...working, ...outgoing];
 }
 
 /** Whether a deployment has succeeded since the copy's last crash, and the copy works. */

@@ -17,6 +17,7 @@ import {
   wasInterrupted,
 } from "@steppe/structs";
 import { losesVolume } from "../nodes/volumes.js";
+import { wasDrainedInOutage } from "../outages.js";
 import { lostAtMs, statusSinceMs, survivesDisconnect, wasStoppedOnClient } from "./disconnection.js";
 import { displacedCopies } from "./displaced-copies.js";
 import {
@@ -29,7 +30,7 @@ import {
 } from "./reschedule.js";
 import { StopReason } from "./stop-reasons.js";
 
-/** A group's classified allocations. Only `displaced`, `later`, `awaited` and `silent` overlap other lists. */
+/** A group's classified allocations. Only `displaced`, `later` and the sets overlap other lists. */
 export interface ClassifiedAllocations {
   /** Running or pending. */
   live: Allocation[];
@@ -61,6 +62,8 @@ export interface ClassifiedAllocations {
   awaited: Set<Allocation>;
   /** Allocations whose node does not respond, whatever their rows say. */
   silent: Set<Allocation>;
+  /** Allocations from `reconnecting` whose node was drained while it was away. */
+  drained: Set<Allocation>;
 }
 
 /** The names of the lists of allocations, in the order in which changes to them are made. */
@@ -106,6 +109,7 @@ function noAllocations(): ClassifiedAllocations {
     later: [],
     awaited: new Set(),
     silent: new Set(),
+    drained: new Set(),
   };
 }
 
@@ -216,8 +220,10 @@ function classifyLive(lists: ClassifiedAllocations, alloc: Allocation, view: Rea
   else if ((disconnected || unknown) && losesVolume(view, node, alloc)) lists.lost.push(alloc);
   else if (unknown) lists.unknown.push(alloc);
   else if (disconnected) classifyDisconnected(lists, alloc, node.Status, nowMs);
-  else if (statusSinceMs(alloc, AllocClientStatus.unknown) !== undefined) lists.reconnecting.push(alloc);
-  else if (alloc.DesiredTransition?.Migrate) lists.migrating.push(alloc);
+  else if (statusSinceMs(alloc, AllocClientStatus.unknown) !== undefined) {
+    lists.reconnecting.push(alloc);
+    if (wasDrainedInOutage(node)) lists.drained.add(alloc);
+  } else if (alloc.DesiredTransition?.Migrate) lists.migrating.push(alloc);
   else lists.live.push(alloc);
 }
 

@@ -27,7 +27,7 @@ export function resolveReconnects(lists: ClassifiedAllocations, changes: Changes
         isCanary(alloc) === isCanary(original),
     );
     const superseded = others.some((alloc) => !isOfVersion(original, alloc.Job));
-    const leaves = others.length > 0 && original.DesiredTransition?.Migrate === true;
+    const leaves = others.length > 0 && (original.DesiredTransition?.Migrate === true || lists.drained.has(original));
     const winner = (superseded || leaves ? others[0] : chooseWinner(original, others, lists)) ?? original;
     if (winner !== original) {
       if (!serves(winner, lists) && canHandOver(original, winner)) changes.handovers.push(original);

@@ -13,7 +13,7 @@ import {
 } from "@steppe/structs";
 
 import type { EvaluationRun } from "../evaluation-run.js";
-import { outageStartMs } from "../returning-node.js";
+import { outageStartMs } from "../outages.js";
 import { isDownFor, lostAtMs, mustRunAlone, stopsOnClient } from "./disconnection.js";
 import { FollowUps } from "./follow-ups.js";
 

@@ -78,7 +78,7 @@ export interface GroupEntry extends Assignee {
   readonly Targets: readonly string[];
   /** The addresses of allocations on nodes that are silent or down, if others get their connections. */
   readonly SilentTargets?: readonly string[];
-  /** The addresses of lost allocations, if none serves. Those whose machine responds replace `Targets`. */
+  /** The addresses of lost or silent allocations, if none serves. Those whose machine responds replace `Targets`. */
   readonly LostTargets?: readonly string[];
 }
 

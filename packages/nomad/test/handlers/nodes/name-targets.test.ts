@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, test } from "@jest/globals";
 import { lostInstancesOf } from "@steppe/leader";
 
+import { JobProblems } from "../../../src/problems/job-problems.js";
 import { BeatingCluster, jobOf } from "./beating-cluster.js";
 
 let cluster: BeatingCluster;
@@ -86,12 +87,108 @@ describe("a lost copy whose machine may still run", () => {
     await cluster.pass(2);
     expect(inUse()).toEqual(USED);
     await cluster.report(copy, "running", HEALTHY);
+    // Its services are not registered yet.
+    expect(inUse()[1]).toEqual(USED[1]);
     cluster.elect();
     await cluster.pass(30);
     expect(liveIDs()).toEqual(expect.arrayContaining([copy.ID, replacement.ID]));
     await cluster.report(replacement, "running", HEALTHY);
     await cluster.pass(2);
     expect([rowOf(copy).DesiredStatus, rowOf(replacement).DesiredStatus]).toEqual(["stop", "run"]);
+  });
+
+  const VERDICT = { DeploymentStatus: { Healthy: true } };
+  const drain = ({ NodeID }, Deadline = 3600e9) =>
+    cluster.server.ask("PUT", `/v1/node/${NodeID}/drain`, { DrainSpec: { Deadline } });
+
+  async function expectHandover(copy, replacement) {
+    await cluster.report(copy, "running", HEALTHY);
+    await cluster.pass(30);
+    expect(liveIDs().sort()).toEqual([copy.ID, replacement.ID].sort());
+    await cluster.report(replacement, "running", HEALTHY);
+    await cluster.pass(2);
+    expect(liveIDs()).toEqual([replacement.ID]);
+  }
+
+  test("gets calls if its agent has left before the first checks after a restart", async () => {
+    await lose({}, { ...withHealth("unknown"), ...VERDICT });
+    expect(inUse()).toEqual(USED);
+  });
+
+  test("gets none if it was still starting", async () => {
+    cluster = await BeatingCluster.start();
+    await cluster.register(webJob());
+    const [copy] = cluster.live("web");
+    await cluster.report(copy, "running", { ...withHealth("unknown"), NetworkStatus: { Address: "10.232.0.2" } });
+    cluster.quiet.add(copy.NodeID);
+    await cluster.pass(70);
+    expect([rowOf(copy).ClientStatus, inUse()]).toEqual(["lost", UNUSED]);
+  });
+
+  test("counts as healthy in the job's problem while its replacement fails", async () => {
+    const { copy, replacement } = await returnEarly();
+    await cluster.report(copy, "running", HEALTHY);
+    await cluster.report(replacement, "running", { ...withHealth("unhealthy"), DeploymentStatus: { Healthy: false } });
+    await cluster.pass(2);
+    const search = new JobProblems().find(cluster.server.state, cluster.clock.nowMs(), 0);
+    let step = search.next();
+    while (!step.done) step = search.next();
+    expect(step.value).toMatchObject([{ Severity: "warning", Summary: expect.stringContaining("1 of 1 healthy") }]);
+  });
+
+  test.each(["unknown", "healthy"])("outlasts a second absence that begins with the health %s", async (health) => {
+    const { copy, replacement } = await returnEarly();
+    await cluster.report(copy, "running", { ...withHealth(health), ...VERDICT });
+    await cluster.pass(2);
+    cluster.quiet.add(copy.NodeID);
+    await cluster.pass(70);
+    expect([rowOf(copy).ClientStatus, inUse()]).toEqual(["lost", USED]);
+    cluster.reconnect(copy.NodeID);
+    await cluster.pass(2);
+    expect(inUse()).toEqual(USED);
+    await expectHandover(copy, replacement);
+  });
+
+  test.each(["pending", "running"])("waits on a drained node for a replacement that is %s", async (status) => {
+    const copy = await lose();
+    const [replacement] = cluster.live("web");
+    await cluster.report(replacement, status, withHealth("unhealthy"));
+    await drain(copy);
+    await cluster.pass(2);
+    cluster.reconnect(copy.NodeID);
+    await cluster.pass(2);
+    expect(inUse()).toEqual(USED);
+    await expectHandover(copy, replacement);
+  });
+
+  test("waits like that if its agent has left in the middle of a drain with start_first", async () => {
+    cluster = await BeatingCluster.start();
+    const [copy] = await cluster.run(webJob({ Migrate: { StartFirst: true } }));
+    await cluster.report(copy, "running", HEALTHY);
+    await drain(copy);
+    await cluster.pass(2);
+    const replacement = cluster.live("web").find(({ ID }) => ID !== copy.ID);
+    await cluster.report(replacement, "running", withHealth("unhealthy"));
+    cluster.quiet.add(copy.NodeID);
+    await cluster.pass(70);
+    expect(inUse()).toEqual(USED);
+    cluster.reconnect(copy.NodeID);
+    await cluster.pass(2);
+    await expectHandover(copy, replacement);
+  });
+
+  test("keeps its calls by name from a starting canary while its node is only silent", async () => {
+    cluster = await BeatingCluster.start();
+    const [copy] = await cluster.run(webJob(CANARY));
+    await cluster.report(copy, "running", HEALTHY);
+    cluster.quiet.add(copy.NodeID);
+    while (!cluster.server.state.get("nodes", copy.NodeID).SilentSince) await cluster.pass(1);
+    expect(inUse()[0]).toEqual([]);
+    await cluster.register(webJob({ ...CANARY, ...RELEASE }));
+    const canary = cluster.live("web").find(({ ID }) => ID !== copy.ID);
+    await cluster.report(canary, "running", { ...withHealth("unknown"), NetworkStatus: { Address: "10.232.9.2" } });
+    await cluster.pass(1);
+    expect([rowOf(copy).ClientStatus, inUse()[0]]).toEqual(["running", USED[0]]);
   });
 
   test("waits like that with lost_after, if its replacement is to be kept", async () => {
