@@ -17,6 +17,11 @@ const PROJECT_PREFIX_LENGTH = 56;
 
 const serviceOf = ({ Meta, TaskGroups }: Job): string | undefined => Meta?.[ONE_OFF_META] ?? TaskGroups[0]?.Name;
 
+const prefixOf = ({ Namespace, Meta }: Job): string =>
+  jobKey(Namespace, Meta?.[PROJECT_META]?.slice(0, PROJECT_PREFIX_LENGTH) ?? "");
+
+const isLaunchOrCommand = ({ ParentID, Meta }: Job): boolean => ParentID !== "" || Meta?.[ONE_OFF_META] !== undefined;
+
 const isSameProject = (a: Job, b: Job): boolean =>
   a.Namespace === b.Namespace && a.Meta?.[PROJECT_META] === b.Meta?.[PROJECT_META];
 
@@ -47,7 +52,7 @@ export function unendedLaunch(view: ReadView, job: Job): string | undefined {
  * their creation decides, so two runs never wait for each other. The scheduler orders those of one job.
  */
 export function earlierRivals(view: ReadView, run: Allocation): Allocation[] {
-  const prefix = jobKey(run.Namespace, run.Job.Meta?.[PROJECT_META]?.slice(0, PROJECT_PREFIX_LENGTH) ?? "");
+  const prefix = prefixOf(run.Job);
   const isRival = (other: Job): boolean =>
     isSameProject(run.Job, other) &&
     (serviceOf(run.Job) === serviceOf(other) || mayRename(view, run.Job, other) || mayRename(view, other, run.Job));
@@ -59,12 +64,21 @@ export function earlierRivals(view: ReadView, run: Allocation): Allocation[] {
     .filter((other) => other.CreateIndex < run.CreateIndex && isExclusiveRun(other));
 }
 
-/** A file does not mark a rename, so any schedule that is newer than a removed one's launch may be its new name. */
-function mayRename(view: ReadView, launch: Job, oldLaunch: Job): boolean {
-  if (!launch.ParentID || !oldLaunch.ParentID) return false;
-  const [schedule, old] = [launch, oldLaunch].map((each) => view.get("jobs", jobKey(each.Namespace, each.ParentID)));
-  if (!schedule || old?.Stop === false) return false;
+/** The job of the service that a launch or a one-off command runs, unless that is purged. */
+function ownerOf(view: ReadView, run: Job): Job | undefined {
+  if (run.ParentID) return view.get("jobs", jobKey(run.Namespace, run.ParentID));
+  const isOwner = (job: Job): boolean =>
+    isComposeRun(job) && !isLaunchOrCommand(job) && isSameProject(run, job) && serviceOf(job) === serviceOf(run);
+  const owners = [...view.withPrefix("jobs", prefixOf(run))].filter(isOwner);
+  return owners.find(({ Stop }) => !Stop) ?? owners[0];
+}
+
+/** A file does not mark a rename, so any schedule that is newer than a removed one's run may be its new name. */
+function mayRename(view: ReadView, run: Job, oldRun: Job): boolean {
+  if (!isLaunchOrCommand(run) || !isLaunchOrCommand(oldRun)) return false;
+  const [schedule, old] = [ownerOf(view, run), ownerOf(view, oldRun)];
+  if (!schedule?.Periodic || old?.Stop === false) return false;
   const { Namespace, ID, Version } = schedule;
   const before = Version > 0 ? view.get("jobVersions", versionKey(Namespace, ID, Version - 1)) : undefined;
-  return (before?.Stop ? schedule.JobModifyIndex : schedule.CreateIndex) > oldLaunch.CreateIndex;
+  return (before?.Stop ? schedule.JobModifyIndex : schedule.CreateIndex) > oldRun.CreateIndex;
 }

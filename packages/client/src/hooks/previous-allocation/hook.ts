@@ -5,6 +5,7 @@ import {
   type AssignedWait,
   diskReceivedMessage,
   findGroup,
+  isExclusiveRun,
   isIngressAllocation,
   isTrialCanary,
   KEPT_DISK_DAYS,
@@ -101,7 +102,11 @@ const mayReplace = ({ Namespace, JobID, Job, Name }: Allocation, other: Allocati
 async function waitForOtherNodes(context: AllocationContext, nextChange: () => Promise<void>): Promise<void> {
   const awaited = (): string | undefined => (context.allocation as AssignedWait).AwaitedAllocation;
   const first = awaited();
-  if (first !== undefined) context.emit(events.waitingForResource(`the name ${context.allocation.Name}`, first));
+  const { allocation } = context;
+  const held = isExclusiveRun(allocation)
+    ? "the service, which runs only once at a time"
+    : `the name ${allocation.Name}`;
+  if (first !== undefined) context.emit(events.waitingForResource(held, first));
   while (awaited() !== undefined) await waitUnlessAborted(context.signal, nextChange);
 }
 

@@ -94,6 +94,12 @@ test.each([
   expect(await awaitedBy(await begin(later))).toBeUndefined();
 });
 
+test("a new schedule does not wait for a command of a schedule that stays", async () => {
+  await cluster.register(REPORT);
+  await start(commandOf(translation.schedules[0]));
+  expect(await awaitedBy(await begin(SUMMARY))).toBeUndefined();
+});
+
 test("a command on a silent node holds back the migration, and is a problem, until that node is removed", async () => {
   await cluster.report(await begin(MIGRATION), "complete");
   const first = await start(commandOf(migration));
@@ -115,6 +121,17 @@ describe("the launch of a removed schedule", () => {
     const first = await start(REPORT);
     await stop(REPORT.ID, query);
     await expectToFollow(await begin(SUMMARY), first);
+  });
+
+  test.each([
+    ["a launch", "a command", SUMMARY, commandOf(translation.schedules[0])],
+    ["a command", "a launch", commandOf(translation.schedules[1]), REPORT],
+  ])("is not the only run to wait for: %s of the new one waits for %s", async (_later, _earlier, later, earlier) => {
+    await cluster.register(REPORT);
+    const first = await start(earlier);
+    await stop(REPORT.ID, "?purge=true");
+    await cluster.register(SUMMARY);
+    await expectToFollow(await begin(later), first);
   });
 
   test("holds back that of one which was stopped, and returns", async () => {
