@@ -32,3 +32,19 @@ test.each([
     expect([releasesOf("web"), releasesOf("db")]).toEqual([["2"], [dbRelease]]);
   }),
 );
+
+test("nor if db's new copy was lost before its start", () =>
+  withTeam(async ({ site, command }) => {
+    const copies = (status: string) =>
+      [...site.view.scan("allocations")].filter((each) => each.TaskGroup === "db" && each.ClientStatus === status);
+    expect(await command.run(FIRST_FILE, () => undefined)).toBe(0);
+    await command.run(CHANGES.database(FIRST_FILE, 0), ({ kind }, isAfter) => {
+      if (kind === "register" && isAfter) throw new Killed();
+    });
+    while (copies("complete").length === 0) await site.sleep(5);
+    site.nodes.killAgent(site.storageMachine);
+    await site.sleep(40_000);
+    expect([copies("lost").length, copies("unknown").length]).toEqual([1, 0]);
+    const file = { ...CHANGES.application(FIRST_FILE, 0), only: ["web"] };
+    expect(await command.run(file, () => undefined)).toBe(0);
+  }));

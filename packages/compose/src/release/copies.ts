@@ -48,8 +48,10 @@ export const isAway = (main: ObservedJob, group: string): boolean =>
 
 /** Whether the group is only on such nodes. A copy that was told to stop counts, because its successor waits for it. */
 export function isStranded(main: ObservedJob, group: string): boolean {
-  const isUnknown = (each: AllocListStub): boolean => each.TaskGroup === group && each.ClientStatus === "unknown";
-  return main.allocations.some(isUnknown) && copiesOf(main, group).every(isUnknown);
+  // A copy that had not started when its node went down is lost.
+  const isOnSuchNode = ({ TaskGroup, ClientStatus, NextAllocation }: AllocListStub): boolean =>
+    TaskGroup === group && (ClientStatus === "unknown" || (ClientStatus === "lost" && !NextAllocation));
+  return main.allocations.some(isOnSuchNode) && copiesOf(main, group).every(isOnSuchNode);
 }
 
 /** Whether fewer copies of the current version's group run than it should have. */
