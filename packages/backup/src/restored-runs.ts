@@ -10,6 +10,7 @@ import {
   type Job,
   REVISION_META,
   runOutcome,
+  STOPPED_RUN_META,
 } from "@steppe/structs";
 
 import type { AddedRow } from "./restored-rows.js";
@@ -42,14 +43,14 @@ const allocationsOf = (view: ReadView, { Namespace, ID }: Job): Allocation[] =>
 
 /** The rows that follow those of the cluster's own snapshot. Of two rows with one key, the later one counts. */
 export const restoredRunRows = (live: ReadView, saved: SavedRuns): AddedRow[] => [
-  ...saved.jobs.flatMap((job) => withFinishedRevision(live, job)),
+  ...saved.jobs.flatMap((job) => withLaterRuns(live, job, saved.allocationIDs)),
   ...unendedRuns(live)
     .filter(({ ID, Namespace }) => !saved.allocationIDs.has(ID) && saved.namespaces.has(Namespace))
     .flatMap(asStopped),
 ];
 
 /** The job itself stays as it was saved, because its later version needs variables that the snapshot lacks. */
-function withFinishedRevision(live: ReadView, saved: Job): AddedRow[] {
+function withLaterRuns(live: ReadView, saved: Job, savedIDs: ReadonlySet<string>): AddedRow[] {
   const job = live.get("jobs", jobKey(saved.Namespace, saved.ID));
   if (!job || job.Stop) return [];
   const own = allocationsOf(live, job).filter(
@@ -58,8 +59,16 @@ function withFinishedRevision(live: ReadView, saved: Job): AddedRow[] {
   const isNews = job.JobModifyIndex !== saved.JobModifyIndex || job.Status !== saved.Status;
   const finished = isNews && runOutcome(job, own).status === "complete" ? job.Meta?.[REVISION_META] : undefined;
   const revision = job.Meta?.[FINISHED_REVISION_META] ?? finished;
-  if (revision === undefined) return [];
-  return [{ table: "jobs", row: { ...saved, Meta: { ...saved.Meta, [FINISHED_REVISION_META]: revision } } }];
+  // It may finish before the stop reaches it, or have finished unreported.
+  const unended = own.find((alloc) => !clientTerminal(alloc) && isExclusiveRun(alloc) && !savedIDs.has(alloc.ID));
+  const stopped = unended ? `${job.Meta?.[REVISION_META]} ${unended.ID}` : job.Meta?.[STOPPED_RUN_META];
+  if (revision === undefined && stopped === undefined) return [];
+  const Meta = {
+    ...saved.Meta,
+    ...(revision && { [FINISHED_REVISION_META]: revision }),
+    ...(stopped && { [STOPPED_RUN_META]: stopped }),
+  };
+  return [{ table: "jobs", row: { ...saved, Meta } }];
 }
 
 function unendedRuns(live: ReadView): Allocation[] {

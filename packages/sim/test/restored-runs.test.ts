@@ -72,6 +72,22 @@ describe("after a restore of the state", () => {
       expect(migrated(team)).toEqual(["1", "2", "3"]);
     }));
 
+  test("nor is one that has finished before it, while its agent was away", () =>
+    withTeam(async (team) => {
+      const { site } = team;
+      await release(team, FIRST);
+      const restore = await saveState(team);
+      const run = await startMigration(team, SECOND);
+      const machine = site.nodes.machineOf(run.nodeID);
+      site.nodes.killAgent(machine);
+      await site.until(() => !run.isRunning, 400_000);
+      await restore();
+      site.nodes.startAgent(machine);
+      await site.sleep(30_000);
+      expect(await release(team, SECOND)).toBe(0);
+      expect(migrated(team)).toEqual(["1", "2"]);
+    }));
+
   test("it does run again if the database's volume is restored too", () =>
     withTeam(async (team) => {
       await releaseAndBackUp(team);

@@ -97,4 +97,21 @@ unlessMissing(missingForDockerMachine).describe("no two runs of one service over
     expect(await release.outcome).toMatchObject({ code: 0 });
     expect(runs()).toBe("+four -four +five -five");
   });
+
+  test("a migration that exits with 0 after a restore has stopped it has an unknown outcome", async () => {
+    await ok("operator snapshot save later.snap");
+    hold();
+    const first = up("six");
+    await reach("+six");
+    await ok("operator snapshot restore later.snap");
+    expect(await first.outcome).toMatchObject({ code: 1, output: expect.stringContaining("state was restored") });
+    const isSignalled = ({ ClientStatus, TaskStates }) =>
+      ClientStatus === "running" && JSON.stringify(TaskStates?.migrate ?? {}).includes("Killing");
+    await until(async () => JSON.parse(await ok("operator api /v1/allocations")).some(isSignalled), "the signal");
+    inVolume("rm hold");
+    expect(await up("six").outcome).toMatchObject({ code: 1, output: expect.stringContaining("is unknown") });
+    const accepted = machine.begin("compose up -allow unknown-outcome", { RELEASE: "six" });
+    expect(await accepted.outcome).toMatchObject({ code: 0, output: expect.stringContaining("recorded as run") });
+    expect(runs()).toBe("+six -six");
+  });
 });

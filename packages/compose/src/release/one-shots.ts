@@ -2,7 +2,9 @@
 import {
   absentRunAdvice,
   type AllocListStub,
+  clientTerminal,
   FINISHED_REVISION_META,
+  hasDoneItsWork,
   hasSucceeded,
   isExclusiveRun,
   isRunRecord,
@@ -11,6 +13,7 @@ import {
   RESOURCE_WAIT_EVENT,
   REVISION_META,
   runOutcome,
+  STOPPED_RUN_META,
   UNKNOWN_OUTCOME_EVENT,
 } from "@steppe/structs";
 
@@ -35,7 +38,11 @@ interface LastRun {
   readonly status: "complete" | "running" | "due" | "unrecorded";
   readonly job: Job | undefined;
   readonly allocations: readonly AllocListStub[];
+  /** Of a run of the wanted revision that a restore of the state has stopped. */
+  readonly stopped?: StoppedRun | undefined;
 }
+
+type StoppedRun = "unended" | "finished" | "interrupted" | "unknown";
 
 interface ServiceJob {
   readonly service: string;
@@ -51,11 +58,27 @@ export function lastRunOf(situation: Situation, { job: wanted }: OneShot): LastR
   const allocations = all
     .filter(({ JobVersion }) => JobVersion === job.Version)
     .sort((a, b) => a.CreateIndex - b.CreateIndex);
-  if (!job.Stop && job.Meta?.[FINISHED_REVISION_META] === wanted.Meta[REVISION_META])
+  const [revision, stoppedID] = job.Meta?.[STOPPED_RUN_META]?.split(" ") ?? [];
+  const isWanted = (other: string | undefined): boolean => !job.Stop && other === wanted.Meta[REVISION_META];
+  const stopped = isWanted(revision) ? outcomeOf(all.find(({ ID }) => ID === stoppedID)) : undefined;
+  if (isWanted(job.Meta?.[FINISHED_REVISION_META]) || stopped === "finished")
     return { status: "unrecorded", job, allocations };
+  // The restored job's own allocations are those of an earlier run.
+  if (stopped) return { status: "due", job, allocations: [], stopped };
   if (job.Stop || job.Meta?.[REVISION_META] !== wanted.Meta[REVISION_META]) return { status: "due", job, allocations };
   if (runOutcome(job, allocations).status === "complete") return { status: "complete", job, allocations };
   return { status: job.Status === "dead" ? "due" : "running", job, allocations };
+}
+
+/** A program can exit with 0 at the kill signal, or ignore that signal and finish. A collected run tells nothing. */
+function outcomeOf(run: AllocListStub | undefined): StoppedRun {
+  if (!run) return "unknown";
+  if (!clientTerminal(run)) return "unended";
+  if (hasDoneItsWork(run)) return "finished";
+  const events = statesOf(run).flatMap(({ Events }) => Events ?? []);
+  const exit = events.findLast(({ Type }) => Type === "Terminated");
+  const mayHaveFinished = exit !== undefined && !exit.ExitCode && !exit.Signal;
+  return mayHaveFinished || events.some(({ Type }) => Type === UNKNOWN_OUTCOME_EVENT) ? "unknown" : "interrupted";
 }
 
 /** The job to register after `last`. An unchanged one would not run again. */
@@ -114,18 +137,20 @@ function followAbsence(situation: Situation, service: string, ID: string): Step 
 
 /** A run that may have finished is repeated only if the file changes it, or if the user stops or purges its job. */
 function isUnknown({ job: wanted }: OneShot, last: LastRun): boolean {
+  if (last.stopped) return last.stopped === "unknown";
   if (last.status !== "due" || last.job?.Stop || last.job?.Meta?.[REVISION_META] !== wanted.Meta[REVISION_META])
     return false;
   const events = last.allocations.flatMap(statesOf).flatMap(({ Events }) => Events ?? []);
   return events.some(({ Type }) => Type === UNKNOWN_OUTCOME_EVENT);
 }
 
-function endAtUnknown(situation: Situation, { service, job }: OneShot): Step {
+function endAtUnknown(situation: Situation, { service, job }: OneShot, { stopped }: LastRun): Step {
   const advice =
     "Check what it has done. If it has finished, add `-allow unknown-outcome` to the same command. " +
     `To repeat it, run ${situation.command("stop -purge", job.ID)}, and then the same command. ` +
     "A changed service runs too, and `steppe compose up --no-deps SERVICE` releases another one without it";
-  return situation.end(1, `The outcome of ${service} is unknown, because it ended while no agent ran. ${advice}`);
+  const cause = stopped ? "it ran during a restore of the state" : "it ended while no agent ran";
+  return situation.end(1, `The outcome of ${service} is unknown, because ${cause}. ${advice}`);
 }
 
 /** A version without a copy records that the work is done. It is complete at once, also for earlier releases. */
@@ -145,7 +170,11 @@ export const runOnce =
     const mayHaveRun = isUnknown(oneShot, last);
     // The flag is about a run that the user has checked, and so not about one that this command has followed.
     const isAccepted = own.followed === undefined && situation.wanted.options.allows?.includes("unknown-outcome");
-    if (mayHaveRun && !isAccepted) return endAtUnknown(situation, oneShot);
+    if (mayHaveRun && !isAccepted) return endAtUnknown(situation, oneShot, last);
+    if (last.stopped === "unended" && own.followed === undefined) {
+      situation.showProgress(job.ID, `Waiting for the earlier run of ${service}`);
+      return followAbsence(situation, service, job.ID) ?? WAIT;
+    }
     const hasRun = mayHaveRun || last.status === "unrecorded";
     // A registration whose outcome is unknown is sent again only while the job shows that it has not happened.
     if (own.followed === undefined && (hasRun || last.status === "due") && (own.sent?.index ?? index) === index) {
@@ -170,10 +199,16 @@ export const runOnce =
     return isOld || !isAwaited ? undefined : followRun(situation, oneShot, last);
   };
 
-function followRun(situation: Situation, oneShot: OneShot, { status, allocations }: LastRun): Step | undefined {
+function followRun(
+  situation: Situation,
+  oneShot: OneShot,
+  { status, allocations, stopped }: LastRun,
+): Step | undefined {
   const { service, mustComplete, isBeforeRelease } = oneShot;
   const { ID } = oneShot.job;
   if (status === "complete") return void situation.say("heading", `${service} is complete`);
+  if (status === "unrecorded" || stopped)
+    return situation.end(1, `The state was restored while ${service} ran. Run the same command again`);
   if (allocations.some(isRunning)) situation.showProgress(ID, `${service}: running`);
   for (const allocation of allocations) situation.show("events", allocation);
   // The run of a purged job may still be stopping, or a one-off command may have begun meanwhile.
