@@ -87,6 +87,18 @@ describe("a release with canaries and a lower count", () => {
     expect(cluster.releases()).toBe("aaa");
   });
 
+  test("stops none for a lost canary while it is paused", () => {
+    const group = { ...CANARY, Constraints: [{ Operand: "distinct_hosts" }] };
+    const cluster = new Cluster({ count: 3, group }, 4);
+    cluster.release("b", { count: 1, group });
+    cluster.becomeHealthy();
+    cluster.setDeployment("paused");
+    cluster.setNodes("down", [cluster.live().find(({ Job }) => Job.Version === 1).NodeID]);
+    expect(cluster.releases()).toBe("aaa");
+    cluster.setDeployment("running");
+    expect(cluster.releases()).toBe("aab");
+  });
+
   test("leaves all old copies when it is rejected, also through an outage", () => {
     const cluster = released();
     cluster.setDeployment("failed");

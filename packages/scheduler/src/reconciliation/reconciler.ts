@@ -166,7 +166,7 @@ export function* reconcileGroup(
   const mayWait = rollout.isUnfinished && keptVersion === undefined;
   const { kept, excess, replaced } = yield* keepAndReplace(job, slots, lists, { succeeded, mayWait }, changes);
   const names = new CopyNames(job, group, kept);
-  if (slots !== group) changes.spare = spareCopies(job, group, kept, lists);
+  if (slots !== group && rollout.mayPlace) changes.spare = spareCopies(job, group, kept, lists);
   // A halted deployment adds no copies, but one that only lacked room comes back.
   const returning = displacedWithSlot(job, lists, [...kept, ...replaced], rollout.hasFailed ? slots : group);
   for (const alloc of returning) replaced.add(alloc);
