@@ -38,5 +38,5 @@ export const REVISION_META = "compose_revision";
 /** The key in the `meta` of a restored batch job with the revision that has finished since the snapshot. */
 export const FINISHED_REVISION_META = "compose_finished_revision";
 
-/** The key in the `meta` of a restored batch job with the run that the restore has stopped: `REVISION ALLOCATION_ID`. */
+/** The key in the `meta` of a restored batch job with the run that the restore stopped: `REVISION ALLOCATION_ID`. */
 export const STOPPED_RUN_META = "compose_stopped_run";
