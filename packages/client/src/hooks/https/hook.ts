@@ -210,12 +210,15 @@ class HttpsHook implements TaskHook {
   /** Those of all proxies, because each must know the others' addresses. The standby must have been recalled. */
   async #adoptLayouts(): Promise<void> {
     for (const hook of this.#active) {
-      const before = hook.#given.value;
+      const [before, handovers] = [hook.#given.value, this.#handovers];
       const given = before && withLayout(before, hook.#layoutFile);
       if (given && given !== before) {
         hook.#given.set(given);
         await hook.#save();
       }
+      // If the agent has hung since it read the file, a standby may have written a newer one.
+      await this.#node.standby.recall();
+      if (this.#handovers !== handovers) return this.#adoptLayouts();
       await rm(hook.#layoutFile, { force: true });
     }
   }
