@@ -17,9 +17,6 @@ const PROJECT_PREFIX_LENGTH = 56;
 
 const serviceOf = ({ Meta, TaskGroups }: Job): string | undefined => Meta?.[ONE_OFF_META] ?? TaskGroups[0]?.Name;
 
-const prefixOf = ({ Namespace, Meta }: Job): string =>
-  jobKey(Namespace, Meta?.[PROJECT_META]?.slice(0, PROJECT_PREFIX_LENGTH) ?? "");
-
 const isLaunchOrCommand = ({ ParentID, Meta }: Job): boolean => ParentID !== "" || Meta?.[ONE_OFF_META] !== undefined;
 
 const isSameProject = (a: Job, b: Job): boolean =>
@@ -52,31 +49,32 @@ export function unendedLaunch(view: ReadView, job: Job): string | undefined {
  * their creation decides, so two runs never wait for each other. The scheduler orders those of one job.
  */
 export function earlierRivals(view: ReadView, run: Allocation): Allocation[] {
-  const prefix = prefixOf(run.Job);
+  const prefix = jobKey(run.Namespace, run.Job.Meta?.[PROJECT_META]?.slice(0, PROJECT_PREFIX_LENGTH) ?? "");
+  const runsIn = (table: "jobs" | "allocJobs"): Job[] =>
+    [...view.withPrefix(table, prefix)].filter((job) => isComposeRun(job) && isSameProject(run.Job, job));
+  const jobs = runsIn("jobs");
+  const owners = jobs.filter((job) => !isLaunchOrCommand(job));
   const isRival = (other: Job): boolean =>
-    isSameProject(run.Job, other) &&
-    (serviceOf(run.Job) === serviceOf(other) || mayRename(view, run.Job, other) || mayRename(view, other, run.Job));
+    serviceOf(run.Job) === serviceOf(other) ||
+    mayRename(view, owners, run.Job, other) ||
+    mayRename(view, owners, other, run.Job);
   // A purged job stays in `allocJobs` for as long as it has allocations.
-  const jobs = [...view.withPrefix("jobs", prefix), ...view.withPrefix("allocJobs", prefix)];
-  const rivals = jobs.filter((job) => job.ID !== run.JobID && isComposeRun(job) && isRival(job));
+  const rivals = [...jobs, ...runsIn("allocJobs")].filter((job) => job.ID !== run.JobID && isRival(job));
   return [...new Set(rivals.map(({ Namespace, ID }) => jobKey(Namespace, ID)))]
     .flatMap((key) => view.byIndex("allocations", "byJob", key))
     .filter((other) => other.CreateIndex < run.CreateIndex && isExclusiveRun(other));
 }
 
 /** The job of the service that a launch or a one-off command runs, unless that is purged. */
-function ownerOf(view: ReadView, run: Job): Job | undefined {
-  if (run.ParentID) return view.get("jobs", jobKey(run.Namespace, run.ParentID));
-  const isOwner = (job: Job): boolean =>
-    isComposeRun(job) && !isLaunchOrCommand(job) && isSameProject(run, job) && serviceOf(job) === serviceOf(run);
-  const owners = [...view.withPrefix("jobs", prefixOf(run))].filter(isOwner);
-  return owners.find(({ Stop }) => !Stop) ?? owners[0];
+function ownerOf(owners: readonly Job[], run: Job): Job | undefined {
+  const own = owners.filter((job) => (run.ParentID ? job.ID === run.ParentID : serviceOf(job) === serviceOf(run)));
+  return own.find(({ Stop }) => !Stop) ?? own[0];
 }
 
 /** A file does not mark a rename, so any schedule that is newer than a removed one's run may be its new name. */
-function mayRename(view: ReadView, run: Job, oldRun: Job): boolean {
+function mayRename(view: ReadView, owners: readonly Job[], run: Job, oldRun: Job): boolean {
   if (!isLaunchOrCommand(run) || !isLaunchOrCommand(oldRun)) return false;
-  const [schedule, old] = [ownerOf(view, run), ownerOf(view, oldRun)];
+  const [schedule, old] = [ownerOf(owners, run), ownerOf(owners, oldRun)];
   if (!schedule?.Periodic || old?.Stop === false) return false;
   const { Namespace, ID, Version } = schedule;
   const before = Version > 0 ? view.get("jobVersions", versionKey(Namespace, ID, Version - 1)) : undefined;

@@ -1,6 +1,7 @@
 // Runs of one Compose service can belong to different jobs. A node starts the later one when the earlier has ended.
-import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
+import { afterEach, beforeEach, describe, expect, jest, test } from "@jest/globals";
 import { oneOffJob } from "@steppe/compose";
+import { earlierRivals } from "@steppe/leader";
 import { canonicalizeJob, decodeJob } from "@steppe/structs";
 
 import { shop, wantedOf } from "../../../../compose/test/release/projects.js";
@@ -98,6 +99,16 @@ test("a new schedule does not wait for a command of a schedule that stays", asyn
   await cluster.register(REPORT);
   await start(commandOf(translation.schedules[0]));
   expect(await awaitedBy(await begin(SUMMARY))).toBeUndefined();
+});
+
+test("the search for a command's rivals reads the project's jobs once, however many commands have run", async () => {
+  await cluster.register(REPORT);
+  for (const nonce of ["aaaaaa", "bbbbbb", "cccccc"]) await start(commandOf(translation.schedules[0], nonce));
+  const run = await begin(commandOf(migration));
+  const { state } = cluster.server;
+  const scans = jest.spyOn(state, "withPrefix");
+  expect(earlierRivals(state, run)).toEqual([]);
+  expect(scans.mock.calls.filter(([table]) => table === "jobs")).toHaveLength(1);
 });
 
 test("a command on a silent node holds back the migration, and is a problem, until that node is removed", async () => {
