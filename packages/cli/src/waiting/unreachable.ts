@@ -22,7 +22,7 @@ export function judgeUnreachable(left: readonly AllocationFacts[], outcome?: str
   const { Name, NodeName } = first;
   const others = left.length > 1 ? `, and so may ${left.length - 1} more` : "";
   const onReturn = terminalStatus(first)
-    ? "It stops when the node returns"
+    ? "It stops after the node returns"
     : "When the node has returned, run the command again";
   const next = [`${onReturn}: see \`steppe node status ${NodeName}\``, ...removalAdvice(first)];
   const text = `${Name} may still run, because its node does not respond${others}`;
