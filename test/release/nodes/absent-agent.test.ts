@@ -105,8 +105,8 @@ unlessMissing(missingForSite).describe("a machine without its agent, with the se
       const via = cluster.servers.find((one) => one !== owner);
       const replacement = async () =>
         (await cluster.request<AllocListStub[]>("/v1/job/site/allocations", { via })).find(
-          ({ TaskGroup, NodeName, ClientStatus }) =>
-            TaskGroup === service && NodeName !== owner.name && ClientStatus === "running",
+          ({ TaskGroup, NodeName, ClientStatus, DesiredStatus }) =>
+            TaskGroup === service && NodeName !== owner.name && ClientStatus === "running" && DesiredStatus === "run",
         );
       const isReplaced = async () => (await replacement())?.TaskStates[service].Health === "healthy";
       const sinceMs = Date.now();
