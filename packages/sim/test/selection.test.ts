@@ -48,3 +48,23 @@ test("nor if db's new copy was lost before its start", () =>
     const file = { ...CHANGES.application(FIRST_FILE, 0), only: ["web"] };
     expect(await command.run(file, () => undefined)).toBe(0);
   }));
+
+test.each([0, 3000])("nor if the release begins %d ms after db's agent has left in db's start", (delayMs) =>
+  withTeam(async ({ site, command, launches }) => {
+    const starts = () => launches.filter(({ group }) => group === "db").length;
+    expect(await command.run(FIRST_FILE, () => undefined)).toBe(0);
+    const before = starts();
+    await command.run(CHANGES.database(FIRST_FILE, 0), ({ kind }, isAfter) => {
+      if (kind === "register" && isAfter) throw new Killed();
+    });
+    while (starts() === before) await site.sleep(5);
+    await site.sleep(300);
+    site.nodes.killAgent(site.storageMachine);
+    await site.sleep(delayMs);
+    const file = { ...CHANGES.application(FIRST_FILE, 0), only: ["web"] };
+    expect(await command.run(file, () => undefined)).toBe(0);
+    await site.sleep(120_000);
+    const serving = site.processes.filter((each) => each.group === "web" && each.isServing);
+    expect(serving.map(({ env }) => env.RELEASE)).toContain("2");
+  }),
+);

@@ -39,8 +39,8 @@ export interface Wanted {
   readonly key: string;
   readonly nodeID: string;
   readonly options: ReleaseOptions;
-  /** The groups that the command does not name, and whose nodes do not respond. The release is not judged by them. */
-  readonly stranded?: readonly string[];
+  /** The groups of the main job that the command does not name. */
+  readonly unnamed?: readonly string[];
 }
 
 /** Stands for the project's node until its first volume has chosen one. */

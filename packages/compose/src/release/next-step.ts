@@ -9,7 +9,12 @@ import { awaitEarlierRuns, runOnce } from "./one-shots.js";
 import { givePasswords, warnOfRejectedPasswords } from "./password-release.js";
 import { announceRemovals, checkFile, checkJobs, checkWithServers, removedJobs } from "./refusals.js";
 import { outdatedSchedules, registerSchedule } from "./schedules.js";
-import { announceSkippedDependencies, announceStrandedChanges, withOtherServices } from "./selection.js";
+import {
+  announceSkippedDependencies,
+  announceStrandedChanges,
+  awaitOtherChanges,
+  withOtherServices,
+} from "./selection.js";
 import { Situation, type Stage } from "./situation.js";
 import { prepareStorage } from "./storage.js";
 import { unreleasedLine } from "./unreleased.js";
@@ -46,7 +51,7 @@ function stagesOf({ translation, options }: Wanted): Stage[] {
   const notices = [announceRemovals, announceStrandedChanges, announceSkippedDependencies, warnOfRejectedPasswords];
   const first =
     options.rollbackTo === undefined
-      ? [checkFile, checkWithServers, ...notices, prepareStorage]
+      ? [checkFile, awaitOtherChanges, checkWithServers, ...notices, prepareStorage]
       : [checkJobs, checkWithServers];
   const earlier = oneShots.filter(({ isBeforeRelease }) => isBeforeRelease);
   const later = oneShots.filter(({ isBeforeRelease }) => !isBeforeRelease);

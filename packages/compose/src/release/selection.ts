@@ -1,17 +1,31 @@
 // `steppe compose up SERVICE`: the release of a file in which every other service is what runs now.
-import { findGroup, type Job, type TaskGroup, writtenPlaces } from "@steppe/structs";
+import { deploymentActive, findGroup, type Job, type TaskGroup, writtenPlaces } from "@steppe/structs";
 
 import type { Project } from "../model/project.js";
 import { taskNameOf } from "../translation/context.js";
 import { NO_TRAITS, type Traits } from "../translation/traits.js";
 import type { NamedGroup, ProjectJob, Storage, Translation } from "../translation/translate.js";
-import { areFailing, copiesOf, isStranded, lacksCopies } from "./copies.js";
-import { combine, groupsOf, hasSameTasks, named, namesOf, nodeOf, volumesOf, withSharedVolumes } from "./groups.js";
+import { areFailing, copiesOf, deploymentOf, hasPassed, isStranded, lacksCopies } from "./copies.js";
+import {
+  combine,
+  groupsOf,
+  hasSameTasks,
+  isSameGroup,
+  named,
+  namesOf,
+  nodeOf,
+  volumesOf,
+  withSharedVolumes,
+} from "./groups.js";
 import { fallbackOf } from "./history.js";
 import type { Observed, ObservedJob, Wanted } from "./model.js";
 import { releaseOf } from "./releases.js";
-import type { Stage } from "./situation.js";
+import type { Situation, Stage } from "./situation.js";
 import { registeredPlaces, registeredServer } from "./storage-places.js";
+import { WAIT } from "./watch.js";
+
+/** With the default settings, a node is down 22 seconds after its agent's stop. */
+const NODE_VERDICT_MS = 30_000;
 
 /** The named services, those that share a group with them, and with `withDependencies` those that they depend on. */
 export function selectedServices({ services }: Project, names: readonly string[], withDependencies: boolean): string[] {
@@ -92,9 +106,12 @@ export function withOtherServices(wanted: Wanted, observed: Observed): Wanted {
   };
   // Without storage of its own, a selection has not looked for the project's node.
   const nodeID = storage.services.length > 0 ? undefined : (others.map(nodeOf).find(Boolean) ?? observed.state.node);
-  const stranded = namesOf(others).filter((name) => job && isStranded(job, name));
-  return { ...wanted, nodeID: nodeID ?? wanted.nodeID, translation: completed, stranded };
+  return { ...wanted, nodeID: nodeID ?? wanted.nodeID, translation: completed, unnamed: namesOf(others) };
 }
+
+/** The groups that the command does not name, and whose nodes do not respond. The release is not judged by them. */
+export const strandedGroups = ({ wanted, main }: Situation): string[] =>
+  (wanted.unnamed ?? []).filter((name) => isStranded(main, name));
 
 /**
  * A change that waits for the group's node is taken back where that is safe, as the revert of its own release would.
@@ -118,8 +135,29 @@ function withoutDependencies(group: TaskGroup, names: readonly string[]): TaskGr
     : { ...group, DependsOn: kept.length > 0 ? kept : null };
 }
 
+/**
+ * The release would answer for another service's unfinished change, and be reverted if that one's node has just left.
+ * The servers know of that only after a while.
+ */
+export const awaitOtherChanges: Stage = (situation) => {
+  const { main, running, wanted } = situation;
+  const deployment = running && deploymentOf(main, running);
+  if (!running || !deployment || !deploymentActive(deployment)) return undefined;
+  const stable = main.versions.find(({ Stable }) => Stable);
+  const isUndecided = (name: string): boolean =>
+    !isSameGroup(findGroup(running, name), findGroup(stable, name)) &&
+    !hasPassed(main, running, name) &&
+    !isStranded(main, name);
+  const name = wanted.unnamed?.find(isUndecided);
+  if (name === undefined || situation.lastedMs("other change", true) > NODE_VERDICT_MS) return undefined;
+  const text = `Waiting up to ${NODE_VERDICT_MS / 1000} s for the unfinished change of ${name}`;
+  situation.showProgress(`${name} unfinished`, text);
+  return WAIT;
+};
+
 export const announceStrandedChanges: Stage = (situation) => {
-  for (const group of situation.groups.filter(({ Name }) => situation.wanted.stranded?.includes(Name)))
+  const stranded = strandedGroups(situation);
+  for (const group of situation.groups.filter(({ Name }) => stranded.includes(Name)))
     if (!hasSameTasks(group, findGroup(situation.running, group.Name) ?? group))
       situation.say("line", `The unfinished change of ${group.Name} is taken back, because its node does not respond`);
   return undefined;
