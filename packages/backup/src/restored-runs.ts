@@ -1,10 +1,12 @@
 // A restore of the state does not undo what a Compose migration or launch has done, and does not end one at once.
+import { groupBy } from "@steppe/shared";
 import { jobKey, type ReadView, storedForm } from "@steppe/state";
 import {
   type Allocation,
   AllocDesiredStatus,
   clientTerminal,
-  FINISHED_REVISION_META,
+  FINISHED_REVISIONS_META,
+  finishedRevisionsOf,
   isComposeRun,
   isExclusiveRun,
   type Job,
@@ -16,6 +18,7 @@ import {
 import type { AddedRow } from "./restored-rows.js";
 
 const STOP_DESCRIPTION = "alloc is not in the restored snapshot";
+const REVISIONS_MAX = 100;
 
 /** What the snapshot knows of runs. */
 export interface SavedRuns {
@@ -53,23 +56,37 @@ export const restoredRunRows = (live: ReadView, saved: SavedRuns): AddedRow[] =>
 function withLaterRuns(live: ReadView, saved: Job, savedIDs: ReadonlySet<string>): AddedRow[] {
   const job = live.get("jobs", jobKey(saved.Namespace, saved.ID));
   if (!job || job.Stop) return [];
-  const own = allocationsOf(live, job).filter(
-    ({ Job: { CreateIndex, Version } }) => CreateIndex === job.CreateIndex && Version === job.Version,
-  );
+  const all = allocationsOf(live, job)
+    .filter((alloc) => alloc.Job.CreateIndex === job.CreateIndex)
+    .sort((a, b) => a.CreateIndex - b.CreateIndex);
+  const own = all.filter((alloc) => alloc.Job.Version === job.Version);
   const isNews = job.JobModifyIndex !== saved.JobModifyIndex || job.Status !== saved.Status;
-  const finished = isNews && runOutcome(job, own).status === "complete" ? job.Meta?.[REVISION_META] : undefined;
-  const revision = job.Meta?.[FINISHED_REVISION_META] ?? finished;
+  const finished = new Set([
+    ...finishedRevisionsOf(job),
+    ...finishedRevisions(all.filter(({ ID }) => !savedIDs.has(ID))),
+    ...(isNews ? finishedRevision(job, own) : []),
+  ]);
   // It may finish before the stop reaches it, or have finished unreported.
   const unended = own.find((alloc) => !clientTerminal(alloc) && isExclusiveRun(alloc) && !savedIDs.has(alloc.ID));
   const stopped = unended ? `${job.Meta?.[REVISION_META]} ${unended.ID}` : job.Meta?.[STOPPED_RUN_META];
-  if (revision === undefined && stopped === undefined) return [];
+  if (finished.size === 0 && stopped === undefined) return [];
   const Meta = {
     ...saved.Meta,
-    ...(revision && { [FINISHED_REVISION_META]: revision }),
+    ...(finished.size > 0 && { [FINISHED_REVISIONS_META]: [...finished].slice(-REVISIONS_MAX).join(" ") }),
     ...(stopped && { [STOPPED_RUN_META]: stopped }),
   };
   return [{ table: "jobs", row: { ...saved, Meta } }];
 }
+
+function finishedRevision(version: Job, allocs: readonly Allocation[]): string[] {
+  const revision = version.Meta?.[REVISION_META];
+  return revision !== undefined && runOutcome(version, allocs).status === "complete" ? [revision] : [];
+}
+
+const finishedRevisions = (allocs: readonly Allocation[]): string[] =>
+  [...groupBy(allocs, (alloc) => alloc.Job.Version).values()].flatMap((own) =>
+    own[0] ? finishedRevision(own[0].Job, own) : [],
+  );
 
 function unendedRuns(live: ReadView): Allocation[] {
   const jobs = [...live.scan("jobs"), ...live.scan("allocJobs")].filter(isComposeRun);

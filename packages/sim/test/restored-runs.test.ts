@@ -72,6 +72,19 @@ describe("after a restore of the state", () => {
       expect(migrated(team)).toEqual(["1", "2", "3"]);
     }));
 
+  test("nor are several, if the team repeats their releases one by one", () =>
+    withTeam(async (team) => {
+      const third = CHANGES.application(SECOND, 0);
+      await release(team, FIRST);
+      const restore = await saveState(team);
+      for (const file of [SECOND, third]) await release(team, file);
+      await restore();
+      for (const file of [SECOND, SECOND, third, third]) expect(await release(team, file)).toBe(0);
+      expect(migrated(team)).toEqual(["1", "2", "3"]);
+      expect(await release(team, SECOND)).toBe(0);
+      expect(migrated(team)).toEqual(["1", "2", "3", "2"]);
+    }));
+
   test("nor is one that has finished before it, while its agent was away", () =>
     withTeam(async (team) => {
       const { site } = team;
@@ -84,6 +97,20 @@ describe("after a restore of the state", () => {
       await restore();
       site.nodes.startAgent(machine);
       await site.sleep(30_000);
+      expect(await release(team, SECOND)).toBe(0);
+      expect(migrated(team)).toEqual(["1", "2"]);
+    }));
+
+  test("a release that it has interrupted says so, and the same command finishes that", () =>
+    withTeam(async (team) => {
+      await release(team, FIRST);
+      const restore = await saveState(team);
+      const running = release(team, SECOND);
+      const isNew = ({ env }) => env.RELEASE === "2";
+      while (!runsOf(team, "web").some(isNew)) await team.site.sleep(5);
+      await restore();
+      expect(await running).toBe(1);
+      expect(team.site.story.linesFor(undefined).join("\n")).toContain("The state was restored during the release");
       expect(await release(team, SECOND)).toBe(0);
       expect(migrated(team)).toEqual(["1", "2"]);
     }));

@@ -3,7 +3,8 @@ import {
   absentRunAdvice,
   type AllocListStub,
   clientTerminal,
-  FINISHED_REVISION_META,
+  FINISHED_REVISIONS_META,
+  finishedRevisionsOf,
   hasDoneItsWork,
   hasSucceeded,
   isExclusiveRun,
@@ -61,7 +62,7 @@ export function lastRunOf(situation: Situation, { job: wanted }: OneShot): LastR
   const [revision, stoppedID] = job.Meta?.[STOPPED_RUN_META]?.split(" ") ?? [];
   const isWanted = (other: string | undefined): boolean => !job.Stop && other === wanted.Meta[REVISION_META];
   const stopped = isWanted(revision) ? outcomeOf(all.find(({ ID }) => ID === stoppedID)) : undefined;
-  if (isWanted(job.Meta?.[FINISHED_REVISION_META]) || stopped === "finished")
+  if (finishedRevisionsOf(job).some(isWanted) || stopped === "finished")
     return { status: "unrecorded", job, allocations };
   // The restored job's own allocations are those of an earlier run.
   if (stopped) return { status: "due", job, allocations: [], stopped };
@@ -86,6 +87,19 @@ function nextAttempt({ job }: OneShot, last: LastRun): JobToRegister {
   if (last.job?.Meta?.[REVISION_META] !== job.Meta[REVISION_META]) return job;
   const attempt = Number(last.job?.Meta?.[ATTEMPT_META] ?? 1) + 1;
   return { ...job, Meta: { ...job.Meta, [ATTEMPT_META]: String(attempt) } };
+}
+
+/** A team may repeat the lost releases one by one, so a record keeps what a restore has noted of the other runs. */
+function withOtherRuns(record: JobToRegister, { job }: LastRun): JobToRegister {
+  const revision = record.Meta[REVISION_META];
+  const finished = finishedRevisionsOf(job).filter((each) => each !== revision);
+  const stopped = job?.Meta?.[STOPPED_RUN_META];
+  const Meta = {
+    ...record.Meta,
+    ...(finished.length > 0 && { [FINISHED_REVISIONS_META]: finished.join(" ") }),
+    ...(stopped !== undefined && stopped.split(" ")[0] !== revision && { [STOPPED_RUN_META]: stopped }),
+  };
+  return { ...record, Meta };
 }
 
 /** The migrations that the file no longer has. One that it has may be their new name. */
@@ -179,7 +193,7 @@ export const runOnce =
     // A registration whose outcome is unknown is sent again only while the job shows that it has not happened.
     if (own.followed === undefined && (hasRun || last.status === "due") && (own.sent?.index ?? index) === index) {
       const next = nextAttempt(oneShot, last);
-      own.sent = { index, job: hasRun ? asRunRecord(next) : next };
+      own.sent = { index, job: hasRun ? withOtherRuns(asRunRecord(next), last) : next };
       const summary = hasRun ? `Record that ${service} has run` : `Run ${service} as job "${job.ID}"`;
       return { kind: "register", ...own.sent, variables, summary };
     }

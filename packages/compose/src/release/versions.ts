@@ -128,6 +128,8 @@ function reach(situation: Situation, goalOf: () => Goal): Step | undefined {
 }
 
 function changedByOthers(situation: Situation): Step {
+  if ((situation.main.versions[0]?.JobModifyIndex ?? Infinity) < (situation.own.followed ?? 0))
+    return situation.end(1, "The state was restored during the release");
   situation.own.isChangedByOthers = true;
   return situation.end(1, `Job "${situation.name}" was stopped or changed by somebody else`);
 }

@@ -1,4 +1,5 @@
 import { DATABASE_WAIT_EVENT, type DatabaseFault, type TaskState } from "../objects/allocations/task-state.js";
+import type { Job } from "../objects/jobs/job.js";
 import { PresentHealth } from "../objects/status.js";
 
 /** Nobody expects a container's files here to last. Images declare them as volumes so that they stay writable. */
@@ -35,8 +36,11 @@ export const COMMAND_SECRET = "command";
 /** The key in a batch job's `meta` that changes exactly when the job has to run again. */
 export const REVISION_META = "compose_revision";
 
-/** The key in the `meta` of a restored batch job with the revision that has finished since the snapshot. */
-export const FINISHED_REVISION_META = "compose_finished_revision";
+/** The key in the `meta` of a restored batch job with the revisions that have finished since the snapshot. */
+export const FINISHED_REVISIONS_META = "compose_finished_revisions";
+
+export const finishedRevisionsOf = (job: Pick<Job, "Meta"> | undefined): string[] =>
+  job?.Meta?.[FINISHED_REVISIONS_META]?.split(" ") ?? [];
 
 /** The key in the `meta` of a restored batch job with the run that the restore stopped: `REVISION ALLOCATION_ID`. */
 export const STOPPED_RUN_META = "compose_stopped_run";
