@@ -88,8 +88,15 @@ test.each([
 });
 
 test("a run that ends with a verdict says last what is not released", async () => {
-  const { code, output } = await release(new Servers());
+  const servers = new Servers();
+  const [job] = servers.observed.jobs.get("shop").versions;
+  const { code, output } = await release(servers, () => servers.changes.length > 0 && (job.JobModifyIndex = 102));
   expect([code, output]).toEqual([1, expect.stringMatching(/somebody else\n==> .*: Not released: web\. [^\n]*$/)]);
+});
+
+test("a run whose job is older than its registration says that the state was restored", async () => {
+  const { code, output } = await release(new Servers());
+  expect([code, output]).toEqual([1, expect.stringMatching(/state was restored.*\n.* run the same command again$/)]);
 });
 
 describe("a run whose lock has expired while it was suspended", () => {
