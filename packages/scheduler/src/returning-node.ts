@@ -74,8 +74,8 @@ export function keptByReturningNode(view: ReadView, node: Node, described: Node)
     const [running, serving] = [completeGroups(job, allocs), completeGroups(job, allocs.filter(serves))];
     const isNeeded = (alloc: Allocation): boolean => {
       const getsCalls = isLastResort(view, alloc);
-      const isLeaving = isDrained || alloc.DesiredTransition?.Migrate === true;
-      if (isLeaving && !(getsCalls && (hasReplacement(alloc) || !isDrained))) return false;
+      if (isDrained && !(getsCalls && hasReplacement(alloc))) return false;
+      if (!getsCalls && alloc.DesiredTransition?.Migrate === true) return false;
       if (!getsCalls && needsReplacement(alloc.Job, job, alloc.TaskGroup)) return false;
       if (successors(alloc).some(getsCalls ? serves : hasTakenOver)) return false;
       return isCanary(alloc) || !(getsCalls ? serving : running).has(alloc.TaskGroup);
