@@ -3,6 +3,7 @@ import { isKnownToServe, isLastResort } from "@steppe/scheduler";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
+  CheckStatus,
   findGroup,
   httpsServicesOf,
   INGRESS_JOB,
@@ -57,7 +58,9 @@ export function lostInstancesOf(view: ReadView, route: string, namespace: string
 const failsCheck = (view: ReadView, { ID }: Allocation, route: string): boolean =>
   view
     .byIndex("serviceRegistrations", "byAlloc", ID)
-    .some(({ HTTPS, Checks }) => HTTPS?.includes(route) && Checks?.some(({ Status }) => Status === "critical"));
+    .some(
+      ({ HTTPS, Checks }) => HTTPS?.includes(route) && Checks?.some(({ Status }) => Status === CheckStatus.critical),
+    );
 
 /**
  * Undefined if only the node knew the address, such as one from a variable. Also undefined for a port in the node's own
