@@ -5,14 +5,13 @@ import {
   type Allocation,
   AllocDesiredStatus,
   clientTerminal,
-  FINISHED_REVISIONS_META,
-  finishedRevisionsOf,
   isComposeRun,
   isExclusiveRun,
   type Job,
+  laterRunsMeta,
+  laterRunsOf,
   REVISION_META,
   runOutcome,
-  STOPPED_RUN_META,
 } from "@steppe/structs";
 
 import type { AddedRow } from "./restored-rows.js";
@@ -61,20 +60,17 @@ function withLaterRuns(live: ReadView, saved: Job, savedIDs: ReadonlySet<string>
     .sort((a, b) => a.CreateIndex - b.CreateIndex);
   const own = all.filter((alloc) => alloc.Job.Version === job.Version);
   const isNews = job.JobModifyIndex !== saved.JobModifyIndex || job.Status !== saved.Status;
+  const known = laterRunsOf(job);
   const finished = new Set([
-    ...finishedRevisionsOf(job),
+    ...known.finishedRevisions,
     ...finishedRevisions(all.filter(({ ID }) => !savedIDs.has(ID))),
     ...(isNews ? finishedRevision(job, own) : []),
   ]);
   // It may finish before the stop reaches it, or have finished unreported.
   const unended = own.find((alloc) => !clientTerminal(alloc) && isExclusiveRun(alloc) && !savedIDs.has(alloc.ID));
-  const stopped = unended ? `${job.Meta?.[REVISION_META]} ${unended.ID}` : job.Meta?.[STOPPED_RUN_META];
+  const stopped = unended ? { revision: job.Meta?.[REVISION_META] ?? "", allocationID: unended.ID } : known.stopped;
   if (finished.size === 0 && stopped === undefined) return [];
-  const Meta = {
-    ...saved.Meta,
-    ...(finished.size > 0 && { [FINISHED_REVISIONS_META]: [...finished].slice(-REVISIONS_MAX).join(" ") }),
-    ...(stopped && { [STOPPED_RUN_META]: stopped }),
-  };
+  const Meta = { ...saved.Meta, ...laterRunsMeta({ finishedRevisions: [...finished].slice(-REVISIONS_MAX), stopped }) };
   return [{ table: "jobs", row: { ...saved, Meta } }];
 }
 

@@ -6,6 +6,7 @@ import {
   type Job,
   PresentHealth,
   restartsOf,
+  type TaskEvent,
   type TaskState,
   waitsForEngine,
 } from "@steppe/structs";
@@ -14,6 +15,12 @@ import { describeStoppedEngine } from "@steppe/structs/container-engines";
 import type { DeploymentRow, ObservedJob } from "./model.js";
 
 export const statesOf = ({ TaskStates }: AllocListStub): TaskState[] => Object.values(TaskStates ?? {});
+
+export const eventsOf = (allocation: AllocListStub): TaskEvent[] =>
+  statesOf(allocation).flatMap(({ Events }) => Events ?? []);
+
+export const lastExitOf = (allocation: AllocListStub): TaskEvent | undefined =>
+  eventsOf(allocation).findLast(({ Type }) => Type === "Terminated");
 
 export const hasStarted = (allocation: AllocListStub): boolean =>
   statesOf(allocation).some(({ StartedAt, Restarts }) => StartedAt ?? Restarts);

@@ -3,24 +3,23 @@ import {
   absentRunAdvice,
   type AllocListStub,
   clientTerminal,
-  FINISHED_REVISIONS_META,
-  finishedRevisionsOf,
   hasDoneItsWork,
   hasSucceeded,
   isExclusiveRun,
   isRunRecord,
   type Job,
+  laterRunsMeta,
+  laterRunsOf,
   ONE_OFF_META,
   RESOURCE_WAIT_EVENT,
   REVISION_META,
   runOutcome,
-  STOPPED_RUN_META,
   UNKNOWN_OUTCOME_EVENT,
 } from "@steppe/structs";
 
 import { taskNameOf } from "../translation/context.js";
 import { type OneShot, wholeOf } from "../translation/translate.js";
-import { statesOf } from "./copies.js";
+import { eventsOf, lastExitOf, statesOf } from "./copies.js";
 import type { JobToRegister, Step } from "./model.js";
 import type { Situation, Stage } from "./situation.js";
 import { obstacleOf, PLACEMENT_PATIENCE_MS, WAIT } from "./watch.js";
@@ -52,6 +51,9 @@ interface ServiceJob {
 
 const isRunning = ({ ClientStatus }: AllocListStub): boolean => ClientStatus === "running";
 
+const hasUnknownOutcome = (run: AllocListStub): boolean =>
+  eventsOf(run).some(({ Type }) => Type === UNKNOWN_OUTCOME_EVENT);
+
 export function lastRunOf(situation: Situation, { job: wanted }: OneShot): LastRun {
   const { versions, allocations: all } = situation.job(wanted.ID);
   const [job] = versions;
@@ -59,11 +61,10 @@ export function lastRunOf(situation: Situation, { job: wanted }: OneShot): LastR
   const allocations = all
     .filter(({ JobVersion }) => JobVersion === job.Version)
     .sort((a, b) => a.CreateIndex - b.CreateIndex);
-  const [revision, stoppedID] = job.Meta?.[STOPPED_RUN_META]?.split(" ") ?? [];
-  const isWanted = (other: string | undefined): boolean => !job.Stop && other === wanted.Meta[REVISION_META];
-  const stopped = isWanted(revision) ? outcomeOf(all.find(({ ID }) => ID === stoppedID)) : undefined;
-  if (finishedRevisionsOf(job).some(isWanted) || stopped === "finished")
-    return { status: "unrecorded", job, allocations };
+  const { finishedRevisions, stopped: run } = laterRunsOf(job);
+  const isWanted = (other: string): boolean => !job.Stop && other === wanted.Meta[REVISION_META];
+  const stopped = run && isWanted(run.revision) ? outcomeOf(all.find(({ ID }) => ID === run.allocationID)) : undefined;
+  if (finishedRevisions.some(isWanted) || stopped === "finished") return { status: "unrecorded", job, allocations };
   // The restored job's own allocations are those of an earlier run.
   if (stopped) return { status: "due", job, allocations: [], stopped };
   if (job.Stop || job.Meta?.[REVISION_META] !== wanted.Meta[REVISION_META]) return { status: "due", job, allocations };
@@ -76,10 +77,9 @@ function outcomeOf(run: AllocListStub | undefined): StoppedRun {
   if (!run) return "unknown";
   if (!clientTerminal(run)) return "unended";
   if (hasDoneItsWork(run)) return "finished";
-  const events = statesOf(run).flatMap(({ Events }) => Events ?? []);
-  const exit = events.findLast(({ Type }) => Type === "Terminated");
+  const exit = lastExitOf(run);
   const mayHaveFinished = exit !== undefined && !exit.ExitCode && !exit.Signal;
-  return mayHaveFinished || events.some(({ Type }) => Type === UNKNOWN_OUTCOME_EVENT) ? "unknown" : "interrupted";
+  return mayHaveFinished || hasUnknownOutcome(run) ? "unknown" : "interrupted";
 }
 
 /** The job to register after `last`. An unchanged one would not run again. */
@@ -92,14 +92,12 @@ function nextAttempt({ job }: OneShot, last: LastRun): JobToRegister {
 /** A team may repeat the lost releases one by one, so a record keeps what a restore has noted of the other runs. */
 function withOtherRuns(record: JobToRegister, { job }: LastRun): JobToRegister {
   const revision = record.Meta[REVISION_META];
-  const finished = finishedRevisionsOf(job).filter((each) => each !== revision);
-  const stopped = job?.Meta?.[STOPPED_RUN_META];
-  const Meta = {
-    ...record.Meta,
-    ...(finished.length > 0 && { [FINISHED_REVISIONS_META]: finished.join(" ") }),
-    ...(stopped !== undefined && stopped.split(" ")[0] !== revision && { [STOPPED_RUN_META]: stopped }),
+  const { finishedRevisions, stopped } = laterRunsOf(job);
+  const others = {
+    finishedRevisions: finishedRevisions.filter((each) => each !== revision),
+    stopped: stopped?.revision === revision ? undefined : stopped,
   };
-  return { ...record, Meta };
+  return { ...record, Meta: { ...record.Meta, ...laterRunsMeta(others) } };
 }
 
 /** The migrations that the file no longer has. One that it has may be their new name. */
@@ -154,8 +152,7 @@ function isUnknown({ job: wanted }: OneShot, last: LastRun): boolean {
   if (last.stopped) return last.stopped === "unknown";
   if (last.status !== "due" || last.job?.Stop || last.job?.Meta?.[REVISION_META] !== wanted.Meta[REVISION_META])
     return false;
-  const events = last.allocations.flatMap(statesOf).flatMap(({ Events }) => Events ?? []);
-  return events.some(({ Type }) => Type === UNKNOWN_OUTCOME_EVENT);
+  return last.allocations.some(hasUnknownOutcome);
 }
 
 function endAtUnknown(situation: Situation, { service, job }: OneShot, { stopped }: LastRun): Step {

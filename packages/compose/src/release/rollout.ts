@@ -27,6 +27,7 @@ import {
   isAway,
   isHealthy,
   lacksCopies,
+  lastExitOf,
   statesOf,
 } from "./copies.js";
 import { faultsOf, stopOf } from "./databases.js";
@@ -399,9 +400,7 @@ class Rollout {
 }
 
 function crashText(allocation: AllocListStub): string {
-  const exit = statesOf(allocation)
-    .flatMap(({ Events }) => Events ?? [])
-    .findLast(({ Type }) => Type === "Terminated");
+  const exit = lastExitOf(allocation);
   if (exit === undefined) return "cannot start";
   return exit.ExitCode === 0 ? 'exits without an error. If it is to run once, write `restart: "no"`' : "keeps crashing";
 }

@@ -36,11 +36,25 @@ export const COMMAND_SECRET = "command";
 /** The key in a batch job's `meta` that changes exactly when the job has to run again. */
 export const REVISION_META = "compose_revision";
 
-/** The key in the `meta` of a restored batch job with the revisions that have finished since the snapshot. */
-export const FINISHED_REVISIONS_META = "compose_finished_revisions";
+const FINISHED_REVISIONS_META = "compose_finished_revisions";
+const STOPPED_RUN_META = "compose_stopped_run";
 
-export const finishedRevisionsOf = (job: Pick<Job, "Meta"> | undefined): string[] =>
-  job?.Meta?.[FINISHED_REVISIONS_META]?.split(" ") ?? [];
+/** What a restore of the state keeps in a batch job's `meta` about the runs that began after the snapshot. */
+export interface LaterRuns {
+  readonly finishedRevisions: readonly string[];
+  /** The run that the restore stopped. */
+  readonly stopped: { readonly revision: string; readonly allocationID: string } | undefined;
+}
 
-/** The key in the `meta` of a restored batch job with the run that the restore stopped: `REVISION ALLOCATION_ID`. */
-export const STOPPED_RUN_META = "compose_stopped_run";
+export function laterRunsOf(job: Pick<Job, "Meta"> | undefined): LaterRuns {
+  const [revision, allocationID = ""] = job?.Meta?.[STOPPED_RUN_META]?.split(" ") ?? [];
+  return {
+    finishedRevisions: job?.Meta?.[FINISHED_REVISIONS_META]?.split(" ") ?? [],
+    stopped: revision === undefined ? undefined : { revision, allocationID },
+  };
+}
+
+export const laterRunsMeta = ({ finishedRevisions, stopped }: LaterRuns): Record<string, string> => ({
+  ...(finishedRevisions.length > 0 && { [FINISHED_REVISIONS_META]: finishedRevisions.join(" ") }),
+  ...(stopped && { [STOPPED_RUN_META]: `${stopped.revision} ${stopped.allocationID}` }),
+});
