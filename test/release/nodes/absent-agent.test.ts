@@ -34,7 +34,6 @@ unlessMissing(missingForSite).describe("a machine without its agent, with the se
   });
   afterAll(() => site?.cluster.destroy());
 
-  const failuresSince = async (sinceMs: number) => (await site.callsSince(sinceMs)).filter(({ error }) => error);
   const standbys = async () => (await machine.type("pgrep -x steppe-standby || true")).split("\n").filter(Boolean);
   const curl = (domain: string, path = "/"): string => {
     const resolve = `--resolve ${domain}:443:${site.cluster.addresses(machine).public}`;
@@ -85,14 +84,14 @@ unlessMissing(missingForSite).describe("a machine without its agent, with the se
     expect(new Set((await machine.type(calls)).trim().split("\n"))).toEqual(new Set([version]));
     // The proxy must not depend on it.
     await machine.type("docker pause $(docker ps -q -f name=^nginx-)");
-    expect(await failuresSince(sinceMs)).toEqual([]);
+    expect(await site.failuresSince(sinceMs)).toEqual([]);
     await machine.type("docker unpause $(docker ps -q -f name=^nginx-)");
 
     await machine.type(comeBack);
     await until(() => site.isComplete(), "the end of the old copies");
     await cluster.waitUntilHealthy();
     await until(async () => (await standbys()).length === 1 && (await standbys())[0] !== first, "a new standby");
-    expect(await failuresSince(sinceMs)).toEqual([]);
+    expect(await site.failuresSince(sinceMs)).toEqual([]);
     await site.spread();
   });
 
@@ -128,7 +127,7 @@ unlessMissing(missingForSite).describe("a machine without its agent, with the se
       await machine.type(comeBack);
       await cluster.waitUntilHealthy();
       await reloadsEnd();
-      expect(await failuresSince(sinceMs)).toEqual([]);
+      expect(await site.failuresSince(sinceMs)).toEqual([]);
     },
     600_000,
   );

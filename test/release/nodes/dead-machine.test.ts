@@ -29,7 +29,7 @@ unlessMissing(missingForSite).describe("with the settings of cluster init", () =
     expect(Events.slice(-2).map(({ Message }) => Message)).toEqual(["Node is silent", "Node heartbeat missed"]);
     // A call that has picked a dead instance must not hang until then either.
     const downMs = Date.parse(Events.at(-1).Timestamp);
-    expect((await site.callsSince(downMs)).filter(({ error }) => error !== undefined)).toEqual([]);
+    expect(await site.failuresSince(downMs)).toEqual([]);
     expect(await site.containers()).toEqual(expect.arrayContaining(others));
   });
 });

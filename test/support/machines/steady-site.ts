@@ -114,6 +114,10 @@ export class SteadySite {
     }, "a call that each living machine serves");
   }
 
+  async failuresSince(sinceMs: number): Promise<Call[]> {
+    return (await this.callsSince(sinceMs)).filter(({ error }) => error !== undefined);
+  }
+
   /** Starts the site anew, so that each machine has its copies again. */
   async spread(): Promise<void> {
     const { cluster } = this;
