@@ -28,7 +28,8 @@ export function describeStrandedVolumes(view: ReadView, job: Job, groupName: str
   const restore = `steppe backup restore${namespaceFlag(job.Namespace)} ${owner} -node OTHER_NODE -old-node-is-off`;
   return (
     `cannot place group ${groupName}: its ${volumes} on node ${describeNode(view, job, nodeID)}. ` +
-    `Bring that machine back, or make sure that it is off and run \`${restore}\``
+    "If that machine runs, start its agent, which loses nothing. " +
+    `If it is lost for good, make sure that it is off and run \`${restore}\``
   );
 }
 

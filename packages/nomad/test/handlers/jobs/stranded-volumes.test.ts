@@ -50,6 +50,7 @@ test("a group whose moved volume is on a node that is down names that node, and 
   await powerOff(server);
   for (const text of await reports(server)) {
     expect(text).toContain("cannot place group db: its volume data is on node node-b, which is down");
+    expect(text).toContain("If that machine runs, start its agent, which loses nothing");
     expect(text).toContain(RESTORE);
     expect(text).not.toContain(FORMER);
   }
