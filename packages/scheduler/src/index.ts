@@ -37,7 +37,7 @@ export { missingFeatures } from "./nodes/missing-features.js";
 export { CSIUsage } from "./nodes/csi.js";
 export { type IdAndTime, newEvaluation, nextEvaluation } from "./new-evaluation.js";
 export { isFullyRunning, pendingTasks } from "./pending-tasks.js";
-export { hasServedAtLastReport, isLastResort, mayServeUntilReplaced } from "./lost-copies.js";
+export { hasServedAtLastReport, isLastResort, mayServeUntilReplaced, staysRegistered } from "./lost-copies.js";
 export { OutageEvent, wasDrainedInOutage } from "./outages.js";
 export { keptByReturningNode, lostWithNode } from "./returning-node.js";
 export { displacedCopies, hasSlot } from "./reconciliation/displaced-copies.js";

@@ -5,25 +5,30 @@ import {
   type Allocation,
   AllocClientStatus,
   AllocDesiredStatus,
+  CSIClaimStep,
+  csiUses,
   disconnectPolicy,
   findGroup,
   hasStarted,
+  isServiceWithVolume,
   isUnreachableNode,
   type Job,
+  JobType,
   type Node,
   NodeStatus,
   type TaskGroup,
   terminalStatus,
 } from "@steppe/structs";
 
-import { areInterchangeable, availability } from "./availability.js";
+import { areInterchangeable, availability, isKnownToServe } from "./availability.js";
+import { losesVolume } from "./nodes/volumes.js";
 import { usesDeployments } from "./reconciliation/deployments.js";
 import { needsReplacement } from "./reconciliation/task-changes.js";
 import { parseTimestampMs } from "./timestamps.js";
 
 /**
- * Whether a copy may serve while its replacement starts. One with data of its own may not, because the replacement or a
- * restore would lose its writes. Nor may one that its node stops by itself.
+ * Whether a copy may serve while its replacement starts. One with data of its own may not, because the replacement
+ * would lack its writes. Nor may one that its node stops by itself.
  */
 export function mayServeUntilReplaced(alloc: Allocation): boolean {
   const group = findGroup(alloc.Job, alloc.TaskGroup);
@@ -39,7 +44,39 @@ export function isLastResort(view: ReadView, alloc: Allocation): boolean {
   const group = findGroup(job, alloc.TaskGroup);
   if (!job || !group || job.Stop || group.Count === 0 || job.CreateIndex !== alloc.Job.CreateIndex) return false;
   const { Migrate, StartFirst } = alloc.DesiredTransition ?? {};
-  return (!Migrate || StartFirst === true) && mayServeUntilReplaced(alloc) && !isRetired(view, job, group, alloc);
+  if ((Migrate && !StartFirst) || isRetired(view, job, group, alloc)) return false;
+  return mayServeUntilReplaced(alloc) || isStillTheOnlyCopy(view, node, alloc);
+}
+
+/**
+ * Whether a lost copy stays in the catalog. One with a volume often cannot start anywhere else, and its clients would
+ * have no address for as long as its agent is stopped.
+ */
+export function staysRegistered(view: ReadView, alloc: Allocation): boolean {
+  if (alloc.ClientStatus !== AllocClientStatus.lost || !isServiceWithVolume(alloc)) return false;
+  const serves = (other: Allocation): boolean =>
+    other.TaskGroup === alloc.TaskGroup && isKnownToServe(view, other, Infinity);
+  return isLastResort(view, alloc) && !allocationsOfJob(view, alloc).some(serves);
+}
+
+const allocationsOfJob = (view: ReadView, { Namespace, JobID }: Allocation): readonly Allocation[] =>
+  view.byIndex("allocations", "byJob", jobKey(Namespace, JobID));
+
+/** Whether no replacement has started, and no restore, move or `volume detach` has taken the copy's data from it. */
+function isStillTheOnlyCopy(view: ReadView, node: Node, alloc: Allocation): boolean {
+  if (alloc.Job.Type !== JobType.service || losesVolume(view, node, alloc) || lacksCSIVolume(view, alloc)) return false;
+  const next = alloc.NextAllocation ? view.get("allocations", alloc.NextAllocation) : undefined;
+  if (alloc.NextAllocation && (!next || hasStarted(next))) return false;
+  const hasReplaced = (other: Allocation): boolean =>
+    other.Name === alloc.Name && other.CreateIndex > alloc.CreateIndex && hasStarted(other);
+  return !allocationsOfJob(view, alloc).some(hasReplaced);
+}
+
+function lacksCSIVolume(view: ReadView, alloc: Allocation): boolean {
+  const claims = view
+    .byIndex("csiClaims", "byNode", alloc.NodeID)
+    .filter(({ AllocID, Step }) => AllocID === alloc.ID && Step === CSIClaimStep.attached);
+  return csiUses(alloc).some(({ name }) => !claims.some(({ VolumeID }) => VolumeID === name));
 }
 
 function hasServedUntilLost(node: Node, alloc: Allocation): boolean {

@@ -18,7 +18,7 @@ import {
 } from "@steppe/structs";
 
 import { areInterchangeable, isKnownToServe } from "./availability.js";
-import { isLastResort } from "./lost-copies.js";
+import { isLastResort, mayServeUntilReplaced } from "./lost-copies.js";
 import { GroupFeasibility } from "./nodes/feasibility.js";
 import { QuotaBudget, quotaOf } from "./nodes/quotas.js";
 import { outageIndex, wasDrainedInOutage } from "./outages.js";
@@ -42,8 +42,8 @@ export function lostWithNode(view: ReadView, node: Node): Allocation[] {
 
 /**
  * The lost allocations that a returning node keeps: those that the job still wants there, and whose replacements have
- * not started, or have failed. The job's next evaluation stops such a replacement. A copy that has been getting calls
- * is also kept while its replacement does not serve, on a drained node too: see `resolveReconnects`.
+ * not started, or have failed. The job's next evaluation stops such a replacement. A copy without data that has been
+ * getting calls is also kept while its replacement does not serve, on a drained node too: see `resolveReconnects`.
  *
  * @param described the node as its agent describes it now
  */
@@ -73,12 +73,12 @@ export function keptByReturningNode(view: ReadView, node: Node, described: Node)
     const serves = (alloc: Allocation): boolean => isKnownToServe(view, alloc, Infinity);
     const [running, serving] = [completeGroups(job, allocs), completeGroups(job, allocs.filter(serves))];
     const isNeeded = (alloc: Allocation): boolean => {
-      const getsCalls = isLastResort(view, alloc);
-      if (isDrained && !(getsCalls && hasReplacement(alloc))) return false;
-      if (!getsCalls && alloc.DesiredTransition?.Migrate === true) return false;
-      if (!getsCalls && needsReplacement(alloc.Job, job, alloc.TaskGroup)) return false;
-      if (successors(alloc).some(getsCalls ? serves : hasTakenOver)) return false;
-      return isCanary(alloc) || !(getsCalls ? serving : running).has(alloc.TaskGroup);
+      const canOverlap = mayServeUntilReplaced(alloc) && isLastResort(view, alloc);
+      if (isDrained && !(canOverlap && hasReplacement(alloc))) return false;
+      if (!canOverlap && alloc.DesiredTransition?.Migrate === true) return false;
+      if (!canOverlap && needsReplacement(alloc.Job, job, alloc.TaskGroup)) return false;
+      if (successors(alloc).some(canOverlap ? serves : hasTakenOver)) return false;
+      return isCanary(alloc) || !(canOverlap ? serving : running).has(alloc.TaskGroup);
     };
     return lost
       .filter((alloc) => canContinue(alloc) && isWanted(view, job, alloc, described, hasReplacement(alloc)))

@@ -5,6 +5,7 @@ import { assignmentKey, type Change, type PayloadOf, type ReadView } from "@step
 import {
   changesNodeStatus,
   CLUSTER_NETWORK_LOG_VERSION,
+  isUnreachableNode,
   NETWORK_KEYS,
   type NetworkEntry,
   networkKey,
@@ -66,6 +67,7 @@ export class ClusterNetworkLoop implements Reconciler {
       } else if (range === undefined) continue;
       else if (change.table === "namespaces") queue.enqueue(NETWORK_KEYS.namespace(change.key));
       else if (change.table === "nodes") this.#observeNode(change, queue);
+      else if (change.table === "hostVolumes" || change.table === "csiClaims") this.#observeVolume(change, queue);
       else if (change.table === "clusterNetwork") this.#observeEntry(change, queue);
     }
   }
@@ -84,8 +86,17 @@ export class ClusterNetworkLoop implements Reconciler {
 
   #observeNode({ key, before, after }: Change<"nodes">, queue: LoopQueue): void {
     queue.enqueue(NETWORK_KEYS.node(key));
-    if (!changesNodeStatus(before, after)) return;
-    for (const alloc of this.#context.state.byIndex("allocations", "byNode", key))
+    if (changesNodeStatus(before, after)) this.#enqueueGroupsOn(key, queue);
+  }
+
+  /** A lost copy gets no calls once its volume has been taken from it. */
+  #observeVolume({ before }: Change<"hostVolumes"> | Change<"csiClaims">, queue: LoopQueue): void {
+    const node = before && this.#context.state.get("nodes", before.NodeID);
+    if (node && isUnreachableNode(node)) this.#enqueueGroupsOn(node.ID, queue);
+  }
+
+  #enqueueGroupsOn(nodeID: string, queue: LoopQueue): void {
+    for (const alloc of this.#context.state.byIndex("allocations", "byNode", nodeID))
       if (isInClusterNetwork(alloc)) queue.enqueue(NETWORK_KEYS.groups(alloc.Namespace, alloc.JobID));
   }
 

@@ -1,8 +1,12 @@
+import { staysRegistered } from "@steppe/scheduler";
 import type { Change, ReadView } from "@steppe/state";
 import { clientTerminal, serverTerminal, type ServiceRegistration } from "@steppe/structs";
 
 import type { LeaderContext } from "../loops/leader-context.js";
-import type { FullPass, LoopQueue, Pace, Reconciler } from "../loops/leader-loop.js";
+import type { FullPass, LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
+
+/** Whether a copy stays registered depends on its job, its other copies, its node and its volumes, so the loop polls. */
+const RECHECK_MS = 1000;
 
 /**
  * Deregisters the services of allocations that the servers have given up. A node that is only disconnected keeps its
@@ -26,8 +30,10 @@ export class LostServices implements Reconciler {
     }
   }
 
-  async reconcile([id = ""]: readonly string[]): Promise<void> {
-    const rows = this.#leftoversOf(id);
+  async reconcile([id = ""]: readonly string[], run: LoopRun): Promise<void> {
+    const { state } = this.#context;
+    const [rows, alloc] = [this.#leftoversOf(id), state.get("allocations", id)];
+    if (rows.length > 0 && alloc && staysRegistered(state, alloc)) return run.enqueue(id, RECHECK_MS);
     const deletes = rows.map(({ Namespace, ServiceName, ID }) => ({ Namespace, ServiceName, ID }));
     if (rows[0]) await this.#context.propose("servicesUpdate", { nodeID: rows[0].NodeID, upserts: [], deletes });
   }

@@ -1,5 +1,5 @@
 // Which instances of a service get requests. The ingress and templates share this choice.
-import { availability, isKnownToServe } from "@steppe/scheduler";
+import { availability, isKnownToServe, staysRegistered } from "@steppe/scheduler";
 import type { ReadView } from "@steppe/state";
 import { passesChecks, type ServiceRegistration } from "@steppe/structs";
 
@@ -14,7 +14,7 @@ function rankOf(view: ReadView, { AllocID, Checks }: ServiceRegistration): (type
   // A migration mirrors the healthy instances of the old cluster, which have no allocation in this one.
   if (AllocID === "") return "serving";
   const alloc = view.get("allocations", AllocID);
-  if (!alloc || availability(alloc, Infinity) === "down") return undefined;
+  if (!alloc || (availability(alloc, Infinity) === "down" && !staysRegistered(view, alloc))) return undefined;
   if (!passesChecks({ Checks })) return undefined;
   if (!isKnownToServe(view, alloc, Infinity)) return "unconfirmed";
   return alloc.DeploymentStatus?.Canary === true ? "canary" : "serving";

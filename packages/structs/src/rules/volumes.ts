@@ -4,6 +4,7 @@ import { findGroup } from "../objects/jobs/find-group.js";
 import type { TaskGroup, VolumeRequest } from "../objects/jobs/task-group.js";
 import { nameIndex } from "../objects/names.js";
 import type { HostVolume, Node } from "../objects/nodes/node.js";
+import { JobType } from "../objects/status.js";
 import type { DynamicHostVolume } from "../objects/volumes.js";
 
 export const AccessMode = {
@@ -41,6 +42,10 @@ export function groupVolumeUses(group: TaskGroup | undefined, index: number): re
     .filter(({ Type }) => Type === "host")
     .map((request) => ({ name: volumeName(request, index), request }));
 }
+
+/** Whether the allocation is a copy of a service with a host or CSI volume. */
+export const isServiceWithVolume = ({ Job, TaskGroup }: Placed): boolean =>
+  Job.Type === JobType.service && Object.keys(findGroup(Job, TaskGroup)?.Volumes ?? {}).length > 0;
 
 export function volumeUses(alloc: Placed): readonly VolumeUse[] {
   const group = findGroup(alloc.Job, alloc.TaskGroup);

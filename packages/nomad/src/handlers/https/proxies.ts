@@ -38,7 +38,7 @@ export const proxyHandlers = {
   getNodeIngressRoutes: (view, request, { state }) => {
     const node = requireProxy(view, request);
     // Not the index of all allocations, which changes more often than these.
-    let index = view.tableIndex("jobs", "serviceRegistrations", "nodes", "ingress");
+    let index = view.tableIndex("jobs", "serviceRegistrations", "nodes", "ingress", "hostVolumes", "csiClaims");
     const registered = [...new Set(view.scanIndex("serviceRegistrations", "byDomain"))];
     let latest = latestRoutes.get(state);
     for (const { AllocID } of [...registered, ...lostOf(latest?.routes ?? [])])

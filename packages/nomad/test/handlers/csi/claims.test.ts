@@ -97,6 +97,22 @@ test.each(["down", "purged"])("a node that is %s keeps its volume until an opera
   ]);
 });
 
+test("a lost copy stays in the catalog until its volume is detached", async () => {
+  const { server } = cluster;
+  const { ID, NodeID } = await cluster.mount(userJob("db"));
+  const TaskStates = { t: { State: "running", Health: "healthy", StartedAt: "2026-01-01T00:00:00Z" } };
+  await cluster.asNode(NodeID, "allocations", { Allocs: [{ ID, ClientStatus: "running", TaskStates }] });
+  const row = { ID, ServiceName: "db", Namespace: "default", JobID: "db", NodeID, AllocID: ID, Address: "10.0.0.1" };
+  await cluster.asNode(NodeID, "services", { Upserts: [row] });
+  await cluster.addNode("b");
+  await cluster.setStatus("a", "down");
+  await cluster.pass(60_000);
+  expect((await server.get("/v1/service/db")).json).toMatchObject([{ AllocID: ID }]);
+  await detach("a");
+  await cluster.pass(2000);
+  expect((await server.get("/v1/service/db")).json).toEqual([]);
+});
+
 test("an allocation on a disconnected node does not continue once its volume has been detached", async () => {
   const old = await cluster.mount(userJob("db", {}, { Disconnect: { LostAfter: 3600e9 } }));
   await cluster.addNode("b");

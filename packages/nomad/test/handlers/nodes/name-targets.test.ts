@@ -278,12 +278,18 @@ describe("a lost copy whose machine may still run", () => {
     expect(inUse()).toEqual(UNUSED);
   });
 
+  test("gets none if it was unhealthy", async () => {
+    const { ID } = await lose({}, withHealth("unhealthy"));
+    expect([cluster.server.state.get("allocations", ID).ClientStatus, ...inUse()]).toEqual(["lost", ...UNUSED]);
+  });
+
   test.each([
-    ["was unhealthy", {}, { TaskStates: { t: { ...HEALTHY.TaskStates.t, Health: "unhealthy" } } }],
-    ["has a sticky disk", { EphemeralDisk: { Sticky: true } }, HEALTHY],
-    ["is stopped by its node", { Disconnect: { StopOnClientAfter: 5e9 } }, HEALTHY],
-  ])("gets none if it %s", async (_name, group, report) => {
-    const { ID } = await lose(group, report);
+    ["has a sticky disk", { EphemeralDisk: { Sticky: true } }],
+    ["is stopped by its node", { Disconnect: { StopOnClientAfter: 5e9 } }],
+  ])("gets none beside a starting replacement if it %s", async (_name, group) => {
+    const { ID } = await lose(group);
+    await cluster.report(cluster.live("web")[0], "running", withHealth("unhealthy"));
+    await cluster.pass(1);
     expect([cluster.server.state.get("allocations", ID).ClientStatus, ...inUse()]).toEqual(["lost", ...UNUSED]);
   });
 });

@@ -1,5 +1,5 @@
-import type { ReadView } from "@steppe/state";
-import { clientTerminal, INGRESS_JOB } from "@steppe/structs";
+import { jobKey, type ReadView } from "@steppe/state";
+import { type Allocation, clientTerminal, INGRESS_JOB } from "@steppe/structs";
 
 import type { Problem } from "../model/observations.js";
 import { type CommittedState, describe, isLive } from "./committed-state.js";
@@ -43,8 +43,21 @@ function* leftovers(view: ReadView, nowMs: number): Generator<Problem> {
     const isOverdue = Deadline < 0 || (Deadline > 0 && runTimeMs(ForceDeadline) < nowMs);
     if (isOverdue && isLive(alloc) && ClientStatus !== "unknown" && job !== INGRESS_JOB.ID)
       yield { rule: "a drain empties its node", text: `${describe(alloc)} stays after the deadline`, job };
-    const isGivenUp = ClientStatus === "lost" && DesiredStatus !== "run";
+    const isGivenUp = ClientStatus === "lost" && DesiredStatus !== "run" && !mayStayRegistered(view, alloc);
     if (isGivenUp && view.byIndex("serviceRegistrations", "byAlloc", ID).length > 0)
       yield { rule: "the catalog is what serves", text: `${describe(alloc)} is lost, but still registered`, job };
   }
+}
+
+/** A copy with a volume may, while its job wants it, its node is away, and no later copy of its name runs. */
+function mayStayRegistered(view: ReadView, alloc: Allocation): boolean {
+  const key = jobKey(alloc.Namespace, alloc.JobID);
+  const isReplacement = ({ Name, CreateIndex, ClientStatus }: Allocation): boolean =>
+    Name === alloc.Name && CreateIndex > alloc.CreateIndex && ClientStatus === "running";
+  return (
+    Object.keys(groupOf(alloc)?.Volumes ?? {}).length > 0 &&
+    view.get("jobs", key)?.Stop === false &&
+    view.get("nodes", alloc.NodeID)?.Status !== "ready" &&
+    !view.byIndex("allocations", "byJob", key).some(isReplacement)
+  );
 }

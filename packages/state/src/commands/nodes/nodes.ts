@@ -20,7 +20,7 @@ import { formatTimestamp } from "../../timestamp.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
 import { putEvaluations } from "../evaluations.js";
-import { deleteServices } from "../services/services.js";
+import { deleteServices, deleteServicesOfDownNode } from "../services/services.js";
 
 /** How many events a node keeps. */
 const NODE_EVENTS = 10;
@@ -170,7 +170,7 @@ export const nodeStatusUpdate = command<NodeStatusUpdatePayload, NodeWriteResult
       Events: message ? withEvent(node, message, "Cluster", nowMs, txn.index) : node.Events,
       LastMissedHeartbeatIndex: missed ? txn.index : node.LastMissedHeartbeatIndex,
     });
-    if (status === NodeStatus.down) deleteServices(txn, "byNode", nodeID);
+    if (status === NodeStatus.down) deleteServicesOfDownNode(txn, nodeID);
     keepAllocations(txn, node, payload);
     putEvaluations(txn, evaluations);
     return result(txn, evaluations);

@@ -1,4 +1,4 @@
-import type { ServiceKey } from "@steppe/structs";
+import { isServiceWithVolume, type ServiceKey } from "@steppe/structs";
 import { serviceKey, type ServiceRegistration } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
@@ -35,11 +35,18 @@ export const serviceDelete = command<ServiceKey, { index: number; count: number 
   }),
 });
 
-/** Deletes the registrations of a down or deleted node, or of a finished allocation. */
+/** Deletes the registrations of a deleted node, or of a finished allocation. */
 export function deleteServices(txn: Txn, index: "byNode" | "byAlloc", value: string): void {
   if (txn.count("serviceRegistrations") === 0) return;
   for (const row of txn.byIndex("serviceRegistrations", index, value))
     txn.delete("serviceRegistrations", serviceKey(row));
+}
+
+export function deleteServicesOfDownNode(txn: Txn, nodeID: string): void {
+  for (const row of txn.byIndex("serviceRegistrations", "byNode", nodeID)) {
+    const alloc = txn.uses("keepVolumeServices") ? txn.get("allocations", row.AllocID) : undefined;
+    if (!alloc || !isServiceWithVolume(alloc)) txn.delete("serviceRegistrations", serviceKey(row));
+  }
 }
 
 /** Compares all fields except the indexes. Rows are plain data with a fixed field order. */
