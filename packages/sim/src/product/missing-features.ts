@@ -9,6 +9,7 @@ const LOOPS: Readonly<Record<string, readonly string[]>> = {
   "stranded-allocations": ["purgeNodeAtPlan"],
   "missed-system-jobs": ["hasIngress", "hasLateNode"],
   "lost-services": ["lost_after = 4s"],
+  "failed-engines": ["hasEngineFaults"],
   "cluster-network": ["hasClusterNetwork"],
   deployments: [],
   drainer: [],

@@ -34,7 +34,7 @@ export class Application implements Copy {
   exit: ExitResult | undefined;
   isWarm = false;
   isStopping = false;
-  /** A shutdown has stopped it. It then exits with 0, as programs with a graceful stop do. */
+  /** A shutdown or its engine has stopped it. It then exits with 0, as programs with a graceful stop do. */
   isInterrupted = false;
   /** A fault makes it fail its check for a while. */
   isSick = false;
@@ -85,6 +85,12 @@ export class Application implements Copy {
 
   milliseconds(variable: "WARM_UP_MS" | "RUN_MS" | "STOP_MS" | "EXIT_REPORT_MS"): number {
     return Number(this.env[variable] ?? 0);
+  }
+
+  endWithEngine(): void {
+    this.isInterrupted = true;
+    this.exit = { exitCode: 0, signal: 0, oomKilled: false, isInterrupted: true };
+    this.end(0);
   }
 
   end(exitCode: number, signal = 0): void {

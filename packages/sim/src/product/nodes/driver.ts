@@ -1,14 +1,17 @@
 import { PassThrough } from "node:stream";
 
 import type { Driver, ExecProcess, TaskConfig, TaskHandle } from "@steppe/drivers";
+import { inBackground, SteppeError } from "@steppe/shared";
 
 import type { SimulatedProcess } from "../../process.js";
 import type { Application } from "./application.js";
+import type { SimulatedEngine } from "./engine.js";
 
 /** What the driver needs of its machine. */
 export interface Kernel {
   /** Every start since the machine was new, in order. */
   readonly applications: readonly Application[];
+  readonly engine: SimulatedEngine;
   newProcess(): SimulatedProcess;
   launch(task: TaskConfig): Application;
   /** Sends the kill signal. */
@@ -20,11 +23,12 @@ export interface Kernel {
 const START_MS = 30;
 const NO_OUTPUT = new PassThrough();
 
-/** Runs simulated applications in the name of `raw_exec`. They outlive the agent, as processes do. */
+/** Runs simulated applications in the name of `raw_exec`. Like containers, they outlive the agent and need an engine. */
 export class SimulatedDriver implements Driver {
   readonly name = "raw_exec";
   readonly defaultKillSignal = "SIGINT";
   readonly inheritsHostVariables = false;
+  readonly refreshes = true;
   readonly #kernel: Kernel;
   readonly #agent: SimulatedProcess;
 
@@ -34,7 +38,7 @@ export class SimulatedDriver implements Driver {
   }
 
   fingerprint(): ReturnType<Driver["fingerprint"]> {
-    return Promise.resolve({ detected: true, healthy: true, description: "Healthy", attributes: {} });
+    return Promise.resolve({ detected: true, healthy: this.#kernel.engine.isUp, description: "", attributes: {} });
   }
 
   needsDirectories(): boolean {
@@ -44,6 +48,7 @@ export class SimulatedDriver implements Driver {
   async start(task: TaskConfig): Promise<TaskHandle> {
     await this.#agent.sleep(START_MS);
     await task.beforeLaunch?.({ supervisorDirectory: `${task.allocationId}/${task.taskName}` });
+    this.#requireEngine();
     const application = this.#kernel.launch(task);
     // The agent can die before it has recorded the start.
     await this.#agent.sleep(START_MS);
@@ -52,23 +57,45 @@ export class SimulatedDriver implements Driver {
 
   async recover(_state: unknown, { allocationId, taskName }: TaskConfig): Promise<TaskHandle | undefined> {
     await this.#agent.sleep(START_MS);
+    this.#requireEngine();
     const latest = this.#kernel.applications.findLast(
       (one) => one.allocationId === allocationId && one.task === taskName,
     );
     return latest && this.#kernel.remembers(latest) ? this.#handleOf(latest, !latest.isRunning) : undefined;
   }
 
+  /** The agent calls this only if the engine is away, which has ended all tasks. */
+  hasEnded(): Promise<boolean> {
+    return Promise.resolve(true);
+  }
+
+  #requireEngine(): void {
+    if (!this.#kernel.engine.isUp) throw new SteppeError("engineAbsent", "No container engine answers", 500);
+  }
+
   #handleOf(application: Application, hadExited: boolean): TaskHandle {
     const lateMs = application.milliseconds("EXIT_REPORT_MS");
-    const wait = () => application.exited.then((exit) => this.#agent.sleep(1 + lateMs).then(() => exit));
+    const { engine } = this.#kernel;
+    // A container's exit code needs the engine, but nobody waits for that of a killed one.
+    let noteKill = (): void => undefined;
+    const killed = new Promise<void>((resolve) => (noteKill = resolve));
+    const reported = application.exited.then((exit) =>
+      engine.returned ? Promise.race([engine.returned, killed]).then(() => exit) : exit,
+    );
+    const wait = () => reported.then((exit) => this.#agent.sleep(1 + lateMs).then(() => exit));
+    const endedWithoutEngine = new Promise<void>((resolve) =>
+      inBackground(application.exited.then(() => (engine.isUp ? undefined : this.#agent.sleep(1).then(resolve)))),
+    );
     const pid = this.#kernel.applications.indexOf(application);
     return {
       state: { pid },
       location: { process: { pid, startTicks: 0 } },
       hadExited,
       wait,
+      endedWithoutEngine,
       ...(lateMs > 0 && { isRunning: () => this.#agent.sleep(1).then(() => application.isRunning) }),
       kill: async (_signal, timeoutMs) => {
+        noteKill();
         if (this.#agent.alive) this.#kernel.terminate(application, timeoutMs);
         await wait();
       },

@@ -8,6 +8,7 @@ import type { World } from "../../world.js";
 import type { Story } from "../story/story.js";
 import { Application, MAIN_TASK } from "./application.js";
 import type { Kernel } from "./driver.js";
+import { SimulatedEngine } from "./engine.js";
 import { AMPLE_MEMORY_MB, type NodeSettings } from "./node-row.js";
 import { SimulatedWatchdog } from "./watchdog.js";
 
@@ -40,6 +41,8 @@ export class Machine implements Kernel {
   readonly address: string;
   readonly random: Random;
   readonly applications: Application[] = [];
+  /** It stays away through a reboot. */
+  readonly engine = new SimulatedEngine();
   readonly watchdog = new SimulatedWatchdog(this, () => this.#world.nowMs);
   /** The data directory. */
   settings: NodeSettings;
@@ -131,6 +134,12 @@ export class Machine implements Kernel {
     this.records.clear();
     this.mounted.clear();
     for (const [id, entry] of this.journal) this.journal.set(id, { ...entry, doubt: "reboot" });
+  }
+
+  stopEngine(): void {
+    this.#observer.beforeChange();
+    this.engine.stop();
+    for (const application of this.processes) application.endWithEngine();
   }
 
   /** With it goes the proof that a task has finished. */

@@ -71,7 +71,7 @@ export class SimulatedNodeAgent {
     this.#storage = storage;
     const [location, unique] = [settings.id.slice(0, 8), random.uuid().slice(0, 8)];
     this.instanceId = nodeInstance({ startedMs: clock.nowMs(), location, random: unique });
-    this.#row = describeNode(machine.name, machine.address, settings, storage.hasController);
+    this.#row = this.#describeNode();
     this.#journal = new SimulatedJournal(machine, process);
     this.csi = simulatedMounts(machine, process, storage);
     const common = { node: () => this.#row, clock, random, logger };
@@ -144,13 +144,14 @@ export class SimulatedNodeAgent {
 
   /** Call this after a change of the machine's settings. */
   fingerprintAgain(): void {
-    this.#row = describeNode(
-      this.#machine.name,
-      this.#machine.address,
-      this.#machine.settings,
-      this.#storage.hasController,
-    );
+    this.#row = this.#describeNode();
     this.#connection.registration.renew();
+  }
+
+  #describeNode(): Node {
+    const { name, address, settings, engine } = this.#machine;
+    const { hasController } = this.#storage;
+    return describeNode(name, address, settings, { hasController, isEngineUp: engine.isUp });
   }
 
   #connect(servers: Servers): Connection {

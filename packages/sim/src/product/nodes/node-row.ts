@@ -40,7 +40,7 @@ export function describeNode(
   name: string,
   address: string,
   { id, secret, meta, memoryMB, outsider, isDiskLow, hostVolumes }: NodeSettings,
-  hasController: boolean,
+  { hasController, isEngineUp }: { readonly hasController: boolean; readonly isEngineUp: boolean },
 ): Node {
   const plugin = { PluginID: CSI_PLUGIN, Healthy: true, RequiresControllerPlugin: true };
   const ControllerInfo = { SupportsAttachDetach: true, SupportsCreateDelete: true };
@@ -58,14 +58,18 @@ export function describeNode(
       "nomad.version": "1.10.5",
       "nomad.service_discovery": "true",
       "consul.version": "1.21.0",
-      "driver.raw_exec": "1",
+      ...(isEngineUp && { "driver.raw_exec": "1" }),
       "unique.network.ip-address": address,
       [NETWORK_ATTRIBUTES.address]: address,
       "plugins.host_volume.mkdir.version": "0.0.1",
       "steppe.features": NODE_FEATURES.join(","),
       ...(isDiskLow && { [DISK_ATTRIBUTES.low]: "/var/lib/steppe" }),
     },
-    Drivers: { raw_exec: { Detected: true, Healthy: outsider !== "driver" } },
+    Drivers: {
+      raw_exec: { Detected: true, Healthy: outsider !== "driver" && isEngineUp },
+      // The servers know a failed engine by this name.
+      ...(!isEngineUp && { docker: { Detected: true, Healthy: false } }),
+    },
     NodeResources: {
       Cpu: { CpuShares: 8000, TotalCpuCores: 2, ReservableCpuCores: [0, 1] },
       Memory: { MemoryMB: memoryMB },

@@ -14,7 +14,7 @@ export function launchProblem(application: Application, machine: Machine, nodes:
   const earlier = ofAllocation.filter(({ task }) => task === application.task);
   if (earlier.some(({ isRunning }) => isRunning))
     return { rule: "a task has one process", text: `${name} runs twice on ${machine.name}` };
-  if (earlier.some((other) => other.exit?.exitCode === 0 && machine.hasRecordOf(other)))
+  if (earlier.some((other) => other.hasFinished && machine.hasRecordOf(other)))
     return { rule: "work runs once", text: `${name} has finished, and starts again` };
   const early = prematureTask(application, ofAllocation);
   if (early !== undefined) return { rule: "tasks start in their lifecycle's order", text: `${name}: ${early}` };

@@ -55,6 +55,7 @@ function openNodes({ view, known, nodes }: Entry, rules: JobRules): Node[] {
     .filter(
       (node) =>
         isResponding(node) &&
+        node.Drivers?.["raw_exec"]?.Healthy === true &&
         node.SchedulingEligibility === "eligible" &&
         node.NodeResources?.Memory.MemoryMB === AMPLE_MEMORY_MB &&
         node.Attributes?.[DISK_ATTRIBUTES.low] === undefined &&

@@ -10,6 +10,7 @@ import { isLive } from "../promises/committed-state.js";
 import { unsettled } from "../promises/convergence.js";
 import { unlistedMachine, wrongProblemList } from "../promises/problem-list.js";
 import * as commands from "./commands.js";
+import { outlastEngine } from "./engine-faults.js";
 import { cutOff, failAllocation, install, setDiskLow } from "./fault-steps.js";
 import { DISK, type SimulatedJob } from "./jobs.js";
 import { missingPrerequisites } from "./preparation.js";
@@ -43,6 +44,10 @@ export async function recover(scenario: Scenario, script: Script): Promise<void>
     "a job can always be updated",
     (application) => application.release === LAST_RELEASE,
   );
+  if (script.hasEngineFaults) {
+    await outlastEngine(scenario);
+    await waitUntilSettled(scenario, "tasks start again with their engine");
+  }
   if (script.hasLastFailure) await failCopy(scenario);
   if (script.hasLastOutage) await cutOffBusiestNode(scenario);
   if (script.hasLastFailure || script.hasLastOutage) await waitUntilSettled(scenario, "a copy that fails is replaced");
@@ -80,7 +85,8 @@ async function cutOffBusiestNode(scenario: Scenario): Promise<void> {
 
 async function endFaults(scenario: Scenario): Promise<void> {
   const { servers, nodes, story } = scenario.parts;
-  while (nodes.machines.some(({ shutdownMs }) => shutdownMs !== undefined)) await scenario.sleep(POLL_MS);
+  const isInFault = ({ shutdownMs, engine }: Machine): boolean => shutdownMs !== undefined || !engine.isUp;
+  while (nodes.machines.some(isInFault)) await scenario.sleep(POLL_MS);
   story.tell("the faults end");
   servers.environment.faults.quiet = true;
   servers.environment.network.heal();

@@ -4,13 +4,15 @@ import { LOG_VERSION } from "@steppe/state";
 import { exponential } from "../../faults.js";
 import type { Outsider } from "../nodes/node-row.js";
 import { chance, oneOf, pick } from "./choices.js";
+import { stopEngine } from "./engine-faults.js";
 import { FAULT_STEPS, SERVER_FAULTS } from "./fault-steps.js";
 import { JOB_STEPS } from "./job-steps.js";
 import { JOB_KINDS } from "./jobs.js";
 import { OPERATOR_STEPS } from "./operator-steps.js";
 import type { Step } from "./scenario.js";
 
-export const STEPS: Readonly<Record<string, Step>> = { ...JOB_STEPS, ...OPERATOR_STEPS, ...FAULT_STEPS };
+const COMMON_STEPS = { ...JOB_STEPS, ...OPERATOR_STEPS, ...FAULT_STEPS };
+export const STEPS: Readonly<Record<string, Step>> = { ...COMMON_STEPS, stopEngine };
 
 /** How much more often a step comes than one that is not listed. */
 const WEIGHTS: Readonly<Record<string, number>> = {
@@ -104,6 +106,8 @@ export interface Script {
   readonly hasRenames: boolean;
   /** Whether services and batch jobs have `stop_on_client_after`. */
   readonly hasStopOnClient: boolean;
+  /** Whether container engines stop, among the steps and once in the repaired cluster. */
+  readonly hasEngineFaults: boolean;
   /** Whether tasks take six seconds to stop. */
   readonly hasSlowStops: boolean;
   /** Whether drivers report exits late. Only tests set it. */
@@ -146,13 +150,15 @@ export function drawScript(seed: number, seconds = 30): Script {
   const jobs = [...new Set(Array.from({ length: oneOf(random, 1, 2, 3) }, () => pick(random, kinds) ?? "web"))];
   const faultShare = oneOf(random, 0, 0.25, 0.25, 0.5);
   const isFault = (name: string): boolean => Object.hasOwn(FAULT_STEPS, name);
-  const broad = Object.keys(STEPS).filter(
+  const broad = Object.keys(COMMON_STEPS).filter(
     (name) =>
       chance(random, isFault(name) ? faultShare : 0.45) || jobs.some((job) => STEPS_OF_JOBS[job]?.includes(name)),
   );
   const narrow = drawNarrowRun(seed) ?? drawBatchRun(seed) ?? drawRareRun(seed);
   const hasStopOnClient = chance(seededRandom(seed + 13_001_612), 0.12);
-  const enabled = [...(narrow?.steps ?? broad), ...(hasStopOnClient ? ["silenceNode"] : [])];
+  const hasEngineFaults = chance(seededRandom(seed + 15_000_017), 0.1) && logVersion === LOG_VERSION;
+  const faults = [...(hasStopOnClient ? ["silenceNode"] : []), ...(hasEngineFaults ? ["stopEngine"] : [])];
+  const enabled = [...(narrow?.steps ?? broad), ...faults];
   const meanMs = Math.max(oneOf(random, 500, 1000, 2000), narrow ? 1000 : 0);
   const isCalm = narrow?.isCalm === true;
   const gapMs = (): number => (isCalm ? CALM_MS + exponential(random, 500) : exponential(random, meanMs));
@@ -179,6 +185,7 @@ export function drawScript(seed: number, seconds = 30): Script {
     isNarrow: narrow !== undefined,
     isCalm,
     hasStopOnClient,
+    hasEngineFaults,
     seconds,
     steps,
     ...features,
