@@ -12,6 +12,7 @@ import {
   type Evaluation,
   isParameterized,
   isPeriodic,
+  isUnresponsiveNode,
   type Job,
   JobStatus,
   JobType,
@@ -316,9 +317,12 @@ function endedDependencyNotes(view: ReadView, groups: readonly GroupExplanation[
 }
 
 function diskNotes({ awaitedDiskNodes }: EvaluationRun, namesNodes: boolean): string[] {
-  return [...awaitedDiskNodes].map(([group, { Name }]) => {
-    const node = namesNodes ? `node ${Name}` : "a node";
-    return `group ${group}: a copy waits for ${node} with its sticky disk, until that has been down for ${DISK_WAIT_MS / 1000} seconds`;
+  return [...awaitedDiskNodes].map(([group, node]) => {
+    const name = namesNodes ? `node ${node.Name}` : "a node";
+    const end = isUnresponsiveNode(node)
+      ? `that has been down for ${DISK_WAIT_MS / 1000} seconds`
+      : "its container engine responds. To start elsewhere with an empty disk, make that node ineligible";
+    return `group ${group}: a copy waits for ${name} with its sticky disk, until ${end}`;
   });
 }
 

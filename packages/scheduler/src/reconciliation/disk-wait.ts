@@ -2,6 +2,7 @@ import type { ReadView } from "@steppe/state";
 import {
   type Allocation,
   disconnectPolicy,
+  failedEngines,
   isSilentNode,
   isUnreachableNode,
   keepsDisk,
@@ -26,7 +27,7 @@ export const DISK_WAIT_MS = 30_000;
  */
 export function awaitedDiskNode(run: EvaluationRun, group: TaskGroup, previous: Allocation): Node | undefined {
   const node = diskNodeOf(run.view, group, previous);
-  if (!node || isSilentNode(node)) return node;
+  if (!node || isSilentNode(node) || awaitsEngine(node, group, previous)) return node;
   const endMs = waitEndMs(node, group, previous, run.context.nowMs);
   if (endMs === undefined) return undefined;
   evaluateAt(run, endMs);
@@ -37,6 +38,14 @@ export function awaitedDiskNode(run: EvaluationRun, group: TaskGroup, previous: 
 export function awaitsDownNode(view: ReadView, group: TaskGroup, alloc: Allocation, nowMs: number): boolean {
   const node = alloc.NextAllocation ? undefined : diskNodeOf(view, group, alloc);
   return node !== undefined && waitEndMs(node, group, alloc, nowMs) !== undefined;
+}
+
+/** A disk that does not migrate is awaited for as long as its node responds, as it is while its copy is not replaced. */
+function awaitsEngine(node: Node, group: TaskGroup, previous: Allocation): boolean {
+  if (!keepsFiles(previous.Job, group) || group.EphemeralDisk.Migrate) return false;
+  if (isUnreachableNode(node) || node.SchedulingEligibility !== NodeEligibility.eligible) return false;
+  const failed = failedEngines(node).filter((driver) => !node.Drivers?.[driver]?.Healthy);
+  return group.Tasks.some(({ Driver }) => failed.includes(Driver));
 }
 
 const diskNodeOf = (view: ReadView, group: TaskGroup, previous: Allocation): Node | undefined =>

@@ -5,6 +5,7 @@ import {
   decode,
   type DrainStrategy,
   type Evaluation,
+  failedEngines,
   type Node,
   NodeDrainRequestSchema,
   NodeEligibility,
@@ -79,7 +80,9 @@ export const nodeHandlers = {
     const node = existingNode(context, params.id);
     if (node.DrainStrategy && eligibility === NodeEligibility.eligible) throw errors.eligibleWhileDraining();
     if (node.SchedulingEligibility === eligibility) return nodeResponse(node.ModifyIndex, 0, []);
-    const evaluations = eligibility === NodeEligibility.eligible ? nodeEvaluations(context, node) : [];
+    // A copy with a sticky disk waits for a failed engine only while its node is eligible.
+    const mayUnblock = eligibility === NodeEligibility.eligible || failedEngines(node).length > 0;
+    const evaluations = mayUnblock ? nodeEvaluations(context, node) : [];
     const { index } = await context.propose("nodeEligibility", {
       nodeID: node.ID,
       eligibility,

@@ -13,7 +13,8 @@ const WAITING = { TaskStates: { t: { State: "pending", Events: [{ Type: ENGINE_W
 
 function setEngine(id: string, Healthy: boolean): Promise<void> {
   const { Attributes } = cluster.server.state.get("nodes", id);
-  return addWorker(cluster.server, id, { Attributes, Drivers: { docker: { Detected: true, Healthy } } });
+  const Drivers = { docker: { Detected: true, Healthy } };
+  return addWorker(cluster.server, id, { Attributes, Drivers, ComputedClass: `engine is healthy: ${Healthy}` });
 }
 
 /** Runs a job on node A, whose engine then fails. Node B has no engine yet. */
@@ -71,6 +72,39 @@ test.each([
   await setEngine(B, true);
   await cluster.pass(70);
   expect(cluster.live("j")).toMatchObject([{ ID }]);
+});
+
+const STICKY = { EphemeralDisk: { Sticky: true } };
+const onNode = (action: string, body: object) => cluster.server.ask("PUT", `/v1/node/${A}/${action}`, body);
+const release = (group: object) => cluster.register(jobOf("j", { Tasks, ...group, Meta: { release: "2" } }));
+
+test.each([
+  ["a release", () => release(STICKY)],
+  ["a reschedule", (alloc) => cluster.report(alloc, "failed")],
+  ["a stop and a start", () => cluster.server.ask("DELETE", "/v1/job/j").then(() => release(STICKY))],
+])("%s waits for the engine of the node that has the sticky disk", async (_, act) => {
+  const alloc = await failUnder("service", STICKY);
+  await setEngine(B, true);
+  await act(alloc);
+  await cluster.pass(70);
+  expect(cluster.allocations("j")).toMatchObject([{ ID: alloc.ID }]);
+  expect((await cluster.server.get("/v1/job/j/why")).text).toContain("until its container engine responds");
+  await setEngine(A, true);
+  await cluster.pass(2);
+  expect(cluster.live("j")).toMatchObject([{ NodeID: A, PreviousAllocation: alloc.ID }]);
+});
+
+test.each([
+  ["the disk migrates", { EphemeralDisk: { Sticky: true, Migrate: true } }, () => undefined],
+  ["the node becomes ineligible", STICKY, () => onNode("eligibility", { Eligibility: "ineligible" })],
+  ["the node is drained", STICKY, () => onNode("drain", { DrainSpec: { Deadline: 3600e9 } })],
+])("a release does not wait for that engine if %s", async (_, group, act) => {
+  await failUnder("service", group);
+  await setEngine(B, true);
+  await release(group);
+  await act();
+  await cluster.pass(3);
+  expect(cluster.live("j")).toMatchObject([{ NodeID: B }]);
 });
 
 test("a container that has outlived its engine stays, and the node is a problem until the engine returns", async () => {
