@@ -74,7 +74,7 @@ const CLIENT = `job "client" {
   }
 }`;
 
-test("the clients of a database with a volume notice nothing while its agent is stopped", async () => {
+test("the clients of a database with a volume are served without its agent, and restart for no release or reboot", async () => {
   cluster = await ProductionCluster.start({ setup: "commands" });
   const [owner, via] = cluster.servers;
   const volume = `type = "host"\nname = "db-data"\nplugin_id = "mkdir"\n${onNode(owner.name)}`;
@@ -99,5 +99,16 @@ test("the clients of a database with a volume notice nothing while its agent is 
   await owner.type("systemctl start steppe");
   await expectServed("running");
   expect(await copiesOf("db")).toHaveLength(1);
+
+  const servesAgain = async () => {
+    const earlier = (await calls()).length;
+    const isServed = (all: string[]) => all.length > earlier + 50 && all.slice(-50).every((call) => call === "teapot");
+    await until(async () => isServed(await calls()), "fifty calls in a row");
+  };
+  await cluster.runJob(DATABASE.replace("echo teapot", "echo  teapot"));
+  await until(async () => (await copiesOf("db")).some(({ ClientStatus }) => ClientStatus === "complete"), "a release");
+  await servesAgain();
+  await owner.reboot();
+  await servesAgain();
   expect(await copiesOf("client")).toMatchObject([{ ID: client.ID, TaskStates: { client: { Restarts: 0 } } }]);
 });

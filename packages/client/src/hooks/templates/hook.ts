@@ -12,6 +12,7 @@ import * as events from "../../tasks/task-events.js";
 import { type HookProvider, NotReady, type TaskContext, type TaskHook } from "../hook.js";
 import type { PortableContext } from "../node-context.js";
 import { parseVariables } from "./env-file.js";
+import { RecentInstances } from "./recent-instances.js";
 import { describeMissing, type MissingData, render, type Rendering, type RenderSources } from "./render.js";
 import { TemplateFiles, type TemplateStorage } from "./template-files.js";
 import { type TemplateSettings, templateSettings, templateWait } from "./template-settings.js";
@@ -86,6 +87,8 @@ class TemplatesHook implements TaskHook {
   /** By the template's position in the task. A job with other templates gets another allocation. */
   readonly #written: RecordPart<Readonly<Record<number, Written>>>;
   readonly #parsed: ParsedTemplate[] = [];
+  /** By the template's position. */
+  readonly #recentInstances: readonly (RecentInstances | undefined)[];
   /** While changes are being collected: when to render them, and the latest that this can become. */
   #debounce: { readonly atMs: number; readonly limitMs: number } | undefined;
   #missing: { readonly sinceMs: number; readonly isLoading: boolean } | undefined;
@@ -113,6 +116,9 @@ class TemplatesHook implements TaskHook {
     this.#files = files;
     this.#written = context.record("templates");
     const { allocation, task } = context;
+    this.#recentInstances = (task.Templates ?? []).map((template) =>
+      keepsInstances(template) ? new RecentInstances(clock) : undefined,
+    );
     const owner = { namespace: allocation.Namespace, task: `${allocation.ID}/${task.Name}` };
     const servers = budget.inFrontOf(pool, owner);
     this.#queries = new WatchedQueries({
@@ -150,6 +156,8 @@ class TemplatesHook implements TaskHook {
     else {
       this.#debounce = undefined;
       this.#problem = await this.#pass();
+      const keptUntilMs = Math.min(...this.#recentInstances.map((recent) => recent?.keptUntilMs ?? Infinity));
+      if (keptUntilMs < Infinity) context.ensureAgain(this, Math.max(keptUntilMs - this.#nowMs, DEBOUNCE_MS));
     }
     if (this.#problem) throw this.#problem;
   }
@@ -250,7 +258,7 @@ class TemplatesHook implements TaskHook {
     const isLost = !running && !this.#files.exists(template);
     if (template.Once && known?.text !== undefined && !isLost) return undefined;
     const parsed = (this.#parsed[index] ??= await this.#parse(index, template));
-    const rendering = render(template, parsed, sources);
+    const rendering = render(template, parsed, sources, this.#recentInstances[index]);
     const { text, inputs, expiriesMs } = rendering;
     missing.push(...rendering.missing);
     if (rendering.missing.length > 0) return undefined;
@@ -375,6 +383,10 @@ class TemplatesHook implements TaskHook {
     this.#context.ensureAgain(this, this.#debounce.atMs - this.#nowMs);
   }
 }
+
+/** A signal or a script is cheap to repeat. A template with a `wait` block has chosen its own delay. */
+const keepsInstances = ({ ChangeMode, Once, Wait }: Template): boolean =>
+  (ChangeMode === "restart" || ChangeMode === "rolling") && !Once && !Wait;
 
 function describe({ Envvars, DestPath }: Template, text: string): Written {
   const digest = createHash("sha256").update(`${DestPath}\0`).update(bytesOf(text)).digest("base64");

@@ -9,6 +9,7 @@ import type { Dependency, WatchedQueries } from "../../servers/watched-queries.j
 import { Redactor } from "../../tasks/redactor.js";
 import type { SecretSource, TemplatePass } from "../../tasks/secret-source.js";
 import { EnvQuoting } from "./env-quoting.js";
+import type { RecentInstances } from "./recent-instances.js";
 import type { TemplateStorage } from "./template-files.js";
 import { clusterFunctions, withoutDenied } from "./template-functions.js";
 import type { TemplateSettings } from "./template-settings.js";
@@ -58,7 +59,12 @@ export interface Rendering {
 }
 
 /** Renders a template with the cached data, and collects what is missing, so that template functions never block. */
-export function render(template: Template, parsed: ParsedTemplate, sources: RenderSources): Rendering {
+export function render(
+  template: Template,
+  parsed: ParsedTemplate,
+  sources: RenderSources,
+  recent?: RecentInstances,
+): Rendering {
   const { namespace, nodeName, node, queries, secrets, files, settings, used } = sources;
   const hash = createHash("sha256").update(template.DestPath);
   const note = <T>(name: unknown, value: T): T => (hash.update(JSON.stringify([name, value])), value);
@@ -112,8 +118,10 @@ export function render(template: Template, parsed: ParsedTemplate, sources: Rend
     nowMs: () => sources.nowMs,
   });
   const file = (name: unknown): unknown => note("file", cluster["file"]?.(name));
+  // The servers' response stays the same when the last instances expire, but the inputs must change.
+  const listings = recent?.beginRendering(cluster, (query) => note("last instances", query));
   const functions = withoutDenied(
-    { ...PURE_FUNCTIONS, ...cluster, file, ...secrets?.functions(pass) },
+    { ...PURE_FUNCTIONS, ...cluster, ...listings, file, ...secrets?.functions(pass) },
     settings.denied,
   );
   let output: Output = { text: "", unquoted: [] };
