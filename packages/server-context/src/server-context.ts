@@ -55,6 +55,8 @@ export interface ServerConfig {
 export interface LeaderLoopControls {
   /** Resets a node's heartbeat deadline. Returns the heartbeat TTL in milliseconds. */
   heartbeat(nodeID: string): number;
+  /** Whether the node's machine accepts or refuses a connection, with or without an agent. */
+  machineResponds(node: Node): Promise<boolean>;
   /** Runs a write that may bring a node back, while no plan gives up the node's allocations. */
   returnNode<T>(nodeID: string, write: () => Promise<T>): Promise<T>;
   /** Resets the TTL of a variable's lock. */

@@ -115,8 +115,10 @@ unlessMissing(missingForMachines ?? missingForImages ?? missingPrograms("restic"
 
   test("one command brings it back after the loss of the database's machine, which then returns", async () => {
     await type("steppe backup now shop");
-    await cluster.machine("server-2").powerOff();
+    await type("systemctl stop steppe", "server-2");
     await until(async () => /server-2.*disconnected/.test(await type("steppe node status").catch(notYet)));
+    await expect(type("steppe backup restore shop -node server-3 -old-node-is-off")).rejects.toThrow("still responds");
+    await cluster.machine("server-2").powerOff();
     await expect(type("steppe backup restore shop -node server-3")).rejects.toThrow(
       /The backup is \d+ \w+ old.*-old-node-is-off/s,
     );

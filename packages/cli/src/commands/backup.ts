@@ -93,7 +93,9 @@ export const backupCommands: readonly Command[] = [
       ...TARGET,
       ...FORCE,
       as: flag.text("create the volumes of another project, and leave this one alone"),
-      "old-node-is-off": flag.switch("confirm that the silent machine which has the volumes is switched off"),
+      "old-node-is-off": flag.switch(
+        "confirm that the silent machine which has the volumes is switched off; with -force, although its address responds",
+      ),
     },
     waits: true,
     run: async (invocation) => (await operations()).restoreBackup(invocation),

@@ -222,6 +222,11 @@ export class Heartbeats implements LeaderLoop {
     this.#deadlines.set(nodeID, Math.min(probeAtMs, downAtMs, silentAtMs > nowMs ? silentAtMs : Infinity) - nowMs);
   }
 
+  /** False if this leader cannot probe machines. */
+  async machineResponds(node: Node): Promise<boolean> {
+    return (await this.#options.machines?.responds(node, PROBE_TIMEOUT_MS)) ?? false;
+  }
+
   /** Makes the node's row agree with its timeline. A heartbeat can replace the timeline during each write. */
   async #reconcile(nodeID: string): Promise<void> {
     const { state, clock } = this.#context;

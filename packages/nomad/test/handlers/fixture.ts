@@ -172,6 +172,7 @@ export class TestServer {
           this.heartbeats.push(nodeID);
           return 12_000;
         },
+        machineResponds: () => Promise.resolve(false),
         returnNode: (_nodeID, write) => write(),
         collectGarbage: () => {
           this.collected++;

@@ -36,6 +36,7 @@ import {
 import { errors as nomadErrors } from "../../errors.js";
 import { checkNameOwner, checkVolume } from "../volumes/host-volume-rules.js";
 import { errors, invalid, refused } from "./errors.js";
+import { checkMachinesAreOff } from "./old-machine.js";
 import { chooseBackups, isNamed, selectVolumes, storedBackups } from "./selection.js";
 import { planTransfers, type TransferPlan, usersOf } from "./transfer-plan.js";
 
@@ -112,6 +113,8 @@ export async function startOperation(context: ServerContext, parsed: ParsedReque
   // It may end while the backups are being listed.
   const known = running();
   if (known) return known;
+  if (Kind === "restore" && request.As === "" && !(request.OldNodeIsOff && request.Force))
+    await checkMachinesAreOff(context, selectVolumes(state, Namespace, request).volumes);
   const stored = Kind === "restore" || Kind === "verify" ? await storedBackups(context, Namespace, parsed) : [];
   return await withCurrentRows(context, async () => running() ?? (await begin(stored)));
 }

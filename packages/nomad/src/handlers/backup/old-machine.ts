@@ -1,0 +1,28 @@
+// A node is also silent when only its agent is stopped. Its database then still takes writes, which a restore would lose.
+import { areBackupsSuspended } from "@steppe/leader";
+import type { ServerContext } from "@steppe/server-context";
+import { type DynamicHostVolume, isUnresponsiveNode, type Node, sharesMachine } from "@steppe/structs";
+
+import { refused } from "./errors.js";
+
+/** @throws 409 if the node of one of these volumes is silent, although its machine responds */
+export async function checkMachinesAreOff(
+  { state, duties }: Pick<ServerContext, "state" | "duties">,
+  volumes: readonly Pick<DynamicHostVolume, "NodeID">[],
+): Promise<void> {
+  // A restored cluster has the nodes of the original one, which may be meant to run on.
+  if (areBackupsSuspended(state)) return;
+  const isAddressReused = ({ HTTPAddr }: Node): boolean =>
+    [...state.scan("nodes")].some((other) => other.HTTPAddr === HTTPAddr && !isUnresponsiveNode(other));
+  const suspects = [...new Set(volumes.map(({ NodeID }) => NodeID))]
+    .flatMap((id) => state.get("nodes", id) ?? [])
+    .filter((node) => isUnresponsiveNode(node) && !sharesMachine(node) && !isAddressReused(node));
+  const responses = await Promise.all(suspects.map((node) => duties.machineResponds(node)));
+  const running = suspects[responses.indexOf(true)];
+  if (!running) return;
+  throw refused(
+    `the machine of node ${running.Name} still responds, so its tasks may still accept writes, and its data is newer ` +
+      "than any backup. Start its agent, which loses nothing. To restore anyway, switch that machine off. " +
+      "If it has been set up anew, add -old-node-is-off -force",
+  );
+}
