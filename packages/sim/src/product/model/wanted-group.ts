@@ -102,14 +102,16 @@ function runningVersions(group: WantedGroup, { versions, serving }: History): Ve
 
 /** `count` is undefined if the command names another group. */
 export const scale = (rules: JobRules, count: number | undefined, history: History): GroupTransition =>
-  ofExisting((group) =>
-    runningVersions(group, history).flatMap((running) => {
+  ofExisting((group) => {
+    // A version that waits for its dependency has no deployment yet. It gets the count, and goes on waiting.
+    const waiting = rules.dependency !== undefined && group.rollout === "open" ? [group.version] : [];
+    return [...runningVersions(group, history), ...waiting].flatMap((running) => {
       const version = { ...running, count: count ?? running.count };
       if (group.isStopped) return [{ ...group, version }];
       const next = withVersion(rules, group, version, false);
       return isSameVersion(version, group.version) ? [group, next] : [next];
-    }),
-  );
+    });
+  });
 
 const stoppedAs = (group: WantedGroup, version: Version): WantedGroup => ({
   ...group,
