@@ -113,6 +113,16 @@ unlessMissing(missingForMachines ?? missingForImages ?? missingPrograms("restic"
     await expectShop();
   });
 
+  test("a node that cannot pull the database's image gets neither a move nor a restore", async () => {
+    const database = await type("docker ps -q --filter name=^db-", "server-2");
+    await type("steppe backup now shop");
+    await type("docker rmi -f postgres:15", "server-3");
+    for (const command of ["volume move", "backup restore"])
+      await expect(type(`steppe ${command} shop -node server-3`)).rejects.toThrow("server-3 cannot pull postgres:15");
+    expect(await type("docker ps -q --filter name=^db-", "server-2")).toBe(database);
+    await loadImages();
+  });
+
   test("one command brings it back after the loss of the database's machine, which then returns", async () => {
     await type("steppe backup now shop");
     await type("systemctl stop steppe", "server-2");

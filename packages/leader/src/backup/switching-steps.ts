@@ -45,14 +45,19 @@ function usersOf({ context: { state }, row: { Operation } }: StepRun): Allocatio
   return [...all].filter((alloc) => !clientTerminal(alloc) && !(isOff(alloc) && serverTerminal(alloc)));
 }
 
-/** A missing image fails the move while the tasks still run. One that needs a task's values is left to that task. */
+/**
+ * A missing image fails a move or a restore while the tasks still run. One that needs a task's values is left to that
+ * task. After the loss of a node nothing runs, and the data has to return before a release can correct the image.
+ */
 export async function pullImages(run: StepRun): Promise<StepResult> {
   const {
     context,
     row: { Operation },
   } = run;
-  const tasks = new Set(usersOf(run).flatMap(({ Job, TaskGroup }) => findGroup(Job, TaskGroup)?.Tasks ?? []));
-  const [nodeID = ""] = Operation.Transfers.map((each) => volumeOf(context.state, each, "TargetID").NodeID);
+  const targets = new Set(Operation.Transfers.map((each) => volumeOf(context.state, each, "TargetID").NodeID));
+  const [nodeID = ""] = targets;
+  const moving = usersOf(run).filter(({ NodeID }) => !targets.has(NodeID) && !isNodeSilent(context.state, NodeID));
+  const tasks = new Set(moving.flatMap(({ Job, TaskGroup }) => findGroup(Job, TaskGroup)?.Tasks ?? []));
   for (const { Driver, Config } of Operation.Request?.Force ? [] : tasks) {
     const { image, image_digests: Digests = [], auth, load } = Config ?? {};
     if (Driver !== "docker" || typeof image !== "string" || image.includes("${") || auth || load) continue;

@@ -109,7 +109,7 @@ export type SavedVolume = Static<typeof SavedVolumeSchema>;
 export const BACKUP_STEPS = {
   backup: ["save", "record"],
   verify: ["fill"],
-  restore: ["fill", "stop", "switch", "activate"],
+  restore: ["pull", "fill", "stop", "switch", "activate"],
   move: ["pull", "presave", "prefill", "stop", "resave", "fill", "switch", "activate"],
   check: ["check", "expire"],
 } as const;
