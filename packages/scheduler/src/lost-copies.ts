@@ -26,6 +26,9 @@ import { usesDeployments } from "./reconciliation/deployments.js";
 import { needsReplacement } from "./reconciliation/task-changes.js";
 import { parseTimestampMs } from "./timestamps.js";
 
+/** Each lost copy with data is compared with all others of its job. A larger group is rarely lost as a whole. */
+const DATA_COPIES_MAX = 100;
+
 /**
  * Whether a copy may serve while its replacement starts. One with data of its own may not, because the replacement
  * would lack its writes. Nor may one that its node stops by itself.
@@ -45,7 +48,7 @@ export function isLastResort(view: ReadView, alloc: Allocation): boolean {
   if (!job || !group || job.Stop || group.Count === 0 || job.CreateIndex !== alloc.Job.CreateIndex) return false;
   const { Migrate, StartFirst } = alloc.DesiredTransition ?? {};
   if ((Migrate && !StartFirst) || isRetired(view, job, group, alloc)) return false;
-  return mayServeUntilReplaced(alloc) || isStillTheOnlyCopy(view, node, alloc);
+  return mayServeUntilReplaced(alloc) || (group.Count <= DATA_COPIES_MAX && isStillTheOnlyCopy(view, node, alloc));
 }
 
 /**
