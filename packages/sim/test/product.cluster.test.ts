@@ -77,7 +77,7 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
     expect((await run(script)).story.join("\n")).toContain("is away until a replacement runs");
   });
 
-  test.each([3, 91, 263, 614])("with container engines that stop, and seed %i", async (seed) => {
+  test.each([37, 91, 263, 614])("with container engines that stop, and seed %i", async (seed) => {
     expect((await run(scriptOf(seed))).story.join("\n")).toMatch(/the container engine of n\d is away/);
   });
 

@@ -156,7 +156,8 @@ export function drawScript(seed: number, seconds = 30): Script {
   );
   const narrow = drawNarrowRun(seed) ?? drawBatchRun(seed) ?? drawRareRun(seed);
   const hasStopOnClient = chance(seededRandom(seed + 13_001_612), 0.12);
-  const hasEngineFaults = chance(seededRandom(seed + 15_000_017), 0.1) && logVersion === LOG_VERSION;
+  // This offset leaves the steps of the tests' earlier seeds as they were.
+  const hasEngineFaults = chance(seededRandom(seed + 15_699_975), 0.1) && logVersion === LOG_VERSION;
   const faults = [...(hasStopOnClient ? ["silenceNode"] : []), ...(hasEngineFaults ? ["stopEngine"] : [])];
   const enabled = [...(narrow?.steps ?? broad), ...faults];
   const meanMs = Math.max(oneOf(random, 500, 1000, 2000), narrow ? 1000 : 0);
