@@ -5,7 +5,7 @@ import { clientTerminal, serverTerminal, type ServiceRegistration } from "@stepp
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { FullPass, LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
 
-/** Whether a copy stays registered depends on its job, its other copies, its node and its volumes, so the loop polls. */
+/** Whether a copy stays registered depends on its job, other copies, its node and its volumes, so the loop polls. */
 const RECHECK_MS = 1000;
 
 /**

@@ -40,7 +40,7 @@ export function awaitsDownNode(view: ReadView, group: TaskGroup, alloc: Allocati
   return node !== undefined && waitEndMs(node, group, alloc, nowMs) !== undefined;
 }
 
-/** A disk that does not migrate is awaited for as long as its node responds, as it is while its copy is not replaced. */
+/** A node whose engine has failed still has the disk, so one that does not migrate is awaited without a limit. */
 function awaitsEngine(node: Node, group: TaskGroup, previous: Allocation): boolean {
   if (!keepsFiles(previous.Job, group) || group.EphemeralDisk.Migrate) return false;
   if (isUnreachableNode(node) || node.SchedulingEligibility !== NodeEligibility.eligible) return false;

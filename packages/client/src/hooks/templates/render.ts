@@ -106,14 +106,13 @@ export function render(
   });
   const fileOf = (name: string): string =>
     settings.readsAnyFile && path.isAbsolute(name) ? name : files.readable(name);
-  const { sockaddr } = settings;
   const cluster = clusterFunctions({
     ...pass,
     namespace,
     nodeName,
     node,
     env,
-    sockaddr,
+    sockaddr: settings.sockaddr,
     fileOf,
     nowMs: () => sources.nowMs,
   });

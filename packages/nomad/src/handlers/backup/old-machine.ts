@@ -1,4 +1,4 @@
-// A node is also silent when only its agent is stopped. Its database then still takes writes, which a restore would lose.
+// A node is also silent when only its agent is stopped. Its database still takes writes, which a restore would lose.
 import { areBackupsSuspended } from "@steppe/leader";
 import type { ServerContext } from "@steppe/server-context";
 import { type DynamicHostVolume, isUnresponsiveNode, type Node, sharesMachine } from "@steppe/structs";

@@ -23,7 +23,7 @@ export interface Kernel {
 const START_MS = 30;
 const NO_OUTPUT = new PassThrough();
 
-/** Runs simulated applications in the name of `raw_exec`. Like containers, they outlive the agent and need an engine. */
+/** Runs simulated applications as `raw_exec`. Like containers, they outlive the agent and need an engine. */
 export class SimulatedDriver implements Driver {
   readonly name = "raw_exec";
   readonly defaultKillSignal = "SIGINT";
