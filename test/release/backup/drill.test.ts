@@ -99,6 +99,17 @@ unlessMissing(missingForMachines ?? missingForImages ?? missingPrograms("restic"
     for (const name of ["pgdata", "uploads"]) await type(`steppe volume delete shop-old_${name}`);
   });
 
+  // The move and the restore below end the problems that these failures leave.
+  test("a node that cannot pull the database's image gets neither a move nor a restore", async () => {
+    const database = await type("docker ps -q --filter name=^db-", "server-1");
+    await type("steppe backup now shop");
+    await type("docker rmi -f postgres:15", "server-3");
+    for (const command of ["volume move", "backup restore"])
+      await expect(type(`steppe ${command} shop -node server-3`)).rejects.toThrow("server-3 cannot pull postgres:15");
+    expect(await type("docker ps -q --filter name=^db-", "server-1")).toBe(database);
+    await loadImages();
+  });
+
   test("after a move, the next release restarts nothing, and the old -node is refused", async () => {
     await write("server-1", 11);
     await follow("Move volumes to another node");
@@ -111,16 +122,6 @@ unlessMissing(missingForMachines ?? missingForImages ?? missingPrograms("restic"
     // The restored database may have an older schema, so the release has migrated it again.
     rows.push(1);
     await expectShop();
-  });
-
-  test("a node that cannot pull the database's image gets neither a move nor a restore", async () => {
-    const database = await type("docker ps -q --filter name=^db-", "server-2");
-    await type("steppe backup now shop");
-    await type("docker rmi -f postgres:15", "server-3");
-    for (const command of ["volume move", "backup restore"])
-      await expect(type(`steppe ${command} shop -node server-3`)).rejects.toThrow("server-3 cannot pull postgres:15");
-    expect(await type("docker ps -q --filter name=^db-", "server-2")).toBe(database);
-    await loadImages();
   });
 
   test("one command brings it back after the loss of the database's machine, which then returns", async () => {
