@@ -35,7 +35,7 @@ const DATA_COPIES_MAX = 100;
  */
 export function mayServeUntilReplaced(alloc: Allocation): boolean {
   const group = findGroup(alloc.Job, alloc.TaskGroup);
-  if (!group || !areInterchangeable(alloc.Job, group) || Object.keys(group.Volumes ?? {}).length > 0) return false;
+  if (!group || !areInterchangeable(alloc.Job, group) || isServiceWithVolume(alloc)) return false;
   return disconnectPolicy(alloc).stopAfterMs === undefined;
 }
 

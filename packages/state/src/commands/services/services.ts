@@ -35,18 +35,23 @@ export const serviceDelete = command<ServiceKey, { index: number; count: number 
   }),
 });
 
-/** Deletes the registrations of a deleted node, or of a finished allocation. */
-export function deleteServices(txn: Txn, index: "byNode" | "byAlloc", value: string): void {
+/** Deletes the registrations of a down or deleted node, or of a finished allocation. */
+export function deleteServices(
+  txn: Txn,
+  index: "byNode" | "byAlloc",
+  value: string,
+  isKept: (row: ServiceRegistration) => boolean = () => false,
+): void {
   if (txn.count("serviceRegistrations") === 0) return;
   for (const row of txn.byIndex("serviceRegistrations", index, value))
-    txn.delete("serviceRegistrations", serviceKey(row));
+    if (!isKept(row)) txn.delete("serviceRegistrations", serviceKey(row));
 }
 
 export function deleteServicesOfDownNode(txn: Txn, nodeID: string): void {
-  for (const row of txn.byIndex("serviceRegistrations", "byNode", nodeID)) {
-    const alloc = txn.uses("keepVolumeServices") ? txn.get("allocations", row.AllocID) : undefined;
-    if (!alloc || !isServiceWithVolume(alloc)) txn.delete("serviceRegistrations", serviceKey(row));
-  }
+  deleteServices(txn, "byNode", nodeID, ({ AllocID }) => {
+    const alloc = txn.uses("keepVolumeServices") ? txn.get("allocations", AllocID) : undefined;
+    return alloc !== undefined && isServiceWithVolume(alloc);
+  });
 }
 
 /** Compares all fields except the indexes. Rows are plain data with a fixed field order. */
