@@ -108,6 +108,58 @@ describe("a start after a stop during a release", () => {
   });
 });
 
+describe("a release with canaries that has no deployment yet", () => {
+  const CANARIES = { Canary: 1, MaxParallel: 1 };
+  const WAITING = { Update: CANARIES, DependsOn: [{ Job: "queue", Condition: "healthy" }] };
+
+  function waiting(group: object = WAITING): Cluster {
+    const cluster = new Cluster({ count: 2, group: { Update: CANARIES } }, 3);
+    cluster.release("b", { count: 2, group });
+    expect(cluster.releases()).toBe("aa");
+    return cluster;
+  }
+
+  test("is not promoted by a stop and a start while it waits for a dependency", () => {
+    const cluster = waiting();
+    expect(cluster.stopAndStart().StatusDescription).toBe(WARNING);
+    expect(cluster.releases()).toBe("aa");
+  });
+
+  test("is not promoted by a stop that arrives before its evaluation", () => {
+    const cluster = new Cluster({ count: 2, group: { Update: CANARIES } }, 3);
+    cluster.register(makeJob({ ...cluster.options, task: { Env: { RELEASE: "b" } } }));
+    expect(cluster.stopAndStart().StatusDescription).toBe(WARNING);
+    expect(cluster.releases()).toBe("aa");
+  });
+
+  test("is not promoted beside an unchanged group", () => {
+    const withCanaries = (releases: Releases): JobOptions => {
+      const { job } = project(releases);
+      for (const group of job.TaskGroups) group.Update.Canary = 1;
+      return { job };
+    };
+    const cluster = new Cluster(withCanaries({ worker: "a", mailer: "a" }), 3);
+    cluster.release("", withCanaries({ worker: "a", mailer: "b" }));
+    expect(stop(cluster)).toMatchObject({ runs: { worker: "a", mailer: "a" }, warning: WARNING });
+  });
+
+  test("keeps a new count that has not been evaluated", () => {
+    const cluster = new Cluster({ count: 2, group: { Update: CANARIES } }, 3);
+    cluster.register(makeJob({ count: 3, group: { Update: CANARIES }, task: { Env: { RELEASE: "a" } } }));
+    expect(cluster.stopAndStart().StatusDescription).toBe("");
+    expect(cluster.releases()).toBe("aaa");
+  });
+
+  test("goes on waiting after a new count", () => {
+    expect(waiting().scale(3).earlierVersion).toBeUndefined();
+  });
+
+  test("differs from one without canaries, which needs no approval", () => {
+    const stopped = waiting({ ...WAITING, Update: { MaxParallel: 1 } }).stopAndStart();
+    expect(stopped.TaskGroups[0].Tasks[0].Env.RELEASE).toBe("b");
+  });
+});
+
 test("a new count after a failure names the group that keeps the failed version", () => {
   const cluster = releasing(OLD, { ...NEW, store: "b" });
   cluster.setDeployment("failed");

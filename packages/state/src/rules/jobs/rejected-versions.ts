@@ -201,12 +201,7 @@ function versionsStillRunning(txn: Txn, job: Job): Map<string, Job> {
  */
 function groupsHeldWith(txn: Txn, job: Job, deployment: Deployment, unproven: readonly TaskGroup[]): TaskGroup[] {
   const isUnderWay = deployment.Status === DeploymentStatus.running || deployment.Status === DeploymentStatus.paused;
-  const stable = txn
-    .list("jobVersions", { prefix: `${jobKey(job.Namespace, job.ID)}\0` })
-    .findLast(({ Stable }) => Stable);
-  const isKnown = ({ Name }: TaskGroup): boolean =>
-    isUnderWay &&
-    [stable, approvedVersion(txn, job, Name)].some((version) => version && runsAlike(job, version, Name, { Count: 0 }));
+  const isKnown = isUnderWay ? knownGroups(txn, job) : () => false;
   if (unproven.every(isKnown)) return [];
   return job.TaskGroups.filter((group) => {
     const state = Object.hasOwn(deployment.TaskGroups, group.Name) ? deployment.TaskGroups[group.Name] : undefined;
@@ -214,11 +209,29 @@ function groupsHeldWith(txn: Txn, job: Job, deployment: Deployment, unproven: re
   });
 }
 
-/** A system job has no deployment while all its nodes are away. Its canaries are still to come. */
+/** Tests whether a group is, apart from its count, that of the last stable version or of its approved one. */
+function knownGroups(txn: Txn, job: Job): (group: TaskGroup) => boolean {
+  const stable = txn
+    .list("jobVersions", { prefix: `${jobKey(job.Namespace, job.ID)}\0` })
+    .findLast(({ Stable }) => Stable);
+  return ({ Name }) =>
+    [stable, approvedVersion(txn, job, Name)].some((version) => version && runsAlike(job, version, Name, { Count: 0 }));
+}
+
+/**
+ * The groups whose canaries are still to come. A system job has no deployment while all its nodes are away, and a
+ * service has none before its evaluation or while it waits for a dependency.
+ */
 function versionsBeforeCanaries(txn: Txn, job: Job): Map<string, Job> {
   const versions = new Map<string, Job>();
-  if (job.Type !== JobType.system || job.Stable || groupsWithCopies(txn, job).size > 0) return versions;
-  for (const { Name, Count, Update } of job.TaskGroups) {
+  if (job.Stable) return versions;
+  const begun = groupsWithCopies(txn, job);
+  let waiting: readonly TaskGroup[] = job.Type === JobType.system && begun.size === 0 ? job.TaskGroups : [];
+  if (job.Type === JobType.service && txn.uses("awaitCanaries")) {
+    const isKnown = knownGroups(txn, job);
+    waiting = job.TaskGroups.filter((group) => group.Update?.Canary && !begun.has(group.Name) && !isKnown(group));
+  }
+  for (const { Name, Count, Update } of waiting) {
     const approved = Count > 0 && Update?.Canary && Update.MaxParallel > 0 && approvedVersion(txn, job, Name);
     if (approved) versions.set(Name, approved);
   }
