@@ -62,6 +62,7 @@ export {
   ENGINE_WAIT_EVENT,
   FAILED_SOCKETS_ATTRIBUTE,
   failedEngines,
+  unusableEngines,
   waitsForEngine,
 } from "./rules/container-engines.js";
 export * from "./rules/jobs/dropped-fields.js";

@@ -2,7 +2,6 @@ import type { ReadView } from "@steppe/state";
 import {
   type Allocation,
   disconnectPolicy,
-  failedEngines,
   isSilentNode,
   isUnreachableNode,
   keepsDisk,
@@ -10,6 +9,7 @@ import {
   type Node,
   NodeEligibility,
   type TaskGroup,
+  unusableEngines,
 } from "@steppe/structs";
 
 import type { EvaluationRun } from "../evaluation-run.js";
@@ -44,8 +44,7 @@ export function awaitsDownNode(view: ReadView, group: TaskGroup, alloc: Allocati
 function awaitsEngine(node: Node, group: TaskGroup, previous: Allocation): boolean {
   if (!keepsFiles(previous.Job, group) || group.EphemeralDisk.Migrate) return false;
   if (isUnreachableNode(node) || node.SchedulingEligibility !== NodeEligibility.eligible) return false;
-  const failed = failedEngines(node).filter((driver) => !node.Drivers?.[driver]?.Healthy);
-  return group.Tasks.some(({ Driver }) => failed.includes(Driver));
+  return group.Tasks.some(({ Driver }) => unusableEngines(node).includes(Driver));
 }
 
 const diskNodeOf = (view: ReadView, group: TaskGroup, previous: Allocation): Node | undefined =>

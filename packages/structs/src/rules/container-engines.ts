@@ -16,6 +16,10 @@ export const failedEngines = ({ Drivers }: Pick<Node, "Drivers">): string[] =>
     return driver?.Detected && (!driver.Healthy || driver.Attributes?.[FAILED_SOCKETS_ATTRIBUTE] !== undefined);
   });
 
+/** The failed engines on which no task can start. Podman stays usable while one of its sockets responds. */
+export const unusableEngines = (node: Pick<Node, "Drivers">): string[] =>
+  failedEngines(node).filter((name) => !node.Drivers?.[name]?.Healthy);
+
 const DECISIVE_EVENTS = [ENGINE_WAIT_EVENT, "Started", "Terminated"];
 
 export const waitsForEngine = ({ TaskStates }: Pick<Allocation, "TaskStates">): boolean =>

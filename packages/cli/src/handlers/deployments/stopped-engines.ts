@@ -1,6 +1,6 @@
 // The scheduler reports "missing drivers" both for a driver that no node has, and for an engine that has stopped.
 import type { AllocMetric, Evaluation } from "@steppe/structs";
-import { describeStoppedEngine, failedEngines } from "@steppe/structs/container-engines";
+import { describeStoppedEngine, unusableEngines } from "@steppe/structs/container-engines";
 import { isUnreachableNode } from "@steppe/structs/status";
 
 import type { Invocation } from "../../invocation.js";
@@ -25,8 +25,7 @@ export async function stoppedEngineLines(
   );
   const lines: string[] = [];
   for (const driver of new Set(tasks.map(({ Driver }) => Driver))) {
-    // Podman stays usable while one of its sockets responds.
-    const stopped = nodes.filter((node) => failedEngines(node).includes(driver) && !node.Drivers?.[driver]?.Healthy);
+    const stopped = nodes.filter((node) => unusableEngines(node).includes(driver));
     if (stopped.length > 0) lines.push(describeStoppedEngine(driver, stopped.map(({ Name }) => Name).sort()));
   }
   return lines;
