@@ -22,6 +22,7 @@ export { inBackground, onBackgroundError } from "./error-boundary.js";
 export { defineErrors, errorMessage, isDiskFull, StatusError, SteppeError } from "./errors.js";
 export { isUUID, type Random, seededRandom, shuffle, systemRandom } from "./random.js";
 export { EventLoopSlices, EVENT_LOOP_BUDGET_MS, runToCompletion, yieldToEventLoop } from "./event-loop-slices.js";
+export { type Gate, newGate } from "./gate.js";
 export { Glob, matchesGlob } from "./glob.js";
 export { KeyedMutex, KeyedSemaphore, Mutex, mutexesOf, Semaphore } from "./mutex.js";
 export { namespaceFlag } from "./namespace-flag.js";

@@ -1,4 +1,4 @@
-import { errorMessage, inBackground, must, nowNs } from "@steppe/shared";
+import { errorMessage, inBackground, must, newGate, nowNs } from "@steppe/shared";
 import {
   type Allocation,
   AllocClientStatus,
@@ -24,7 +24,6 @@ import type { AllocationContext } from "../hooks/hook.js";
 import type { StoredProgress } from "../state/state-store.js";
 import type { CheckResult } from "../tasks/check-result.js";
 import * as events from "../tasks/task-events.js";
-import { newGate } from "../tasks/task-order.js";
 import { AllocationHooks } from "./allocation-hooks.js";
 import { AllocationTasks, type AllocationTasksOptions } from "./allocation-tasks.js";
 import { type ClientStatus, clientStatus } from "./client-status.js";

@@ -1,10 +1,10 @@
-import { must } from "@steppe/shared";
+import { type Gate, must, newGate } from "@steppe/shared";
 import { isMeshSidecar, type Task, type TaskGroup, type TaskState, TaskStateName, wasCutShort } from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
 import type { StoredProgress, StoredTask } from "../state/state-store.js";
 import * as events from "../tasks/task-events.js";
-import { newGate, type PhaseGate, type StopCause, taskOrder, type TaskPhase, taskPhase } from "../tasks/task-order.js";
+import { type StopCause, taskOrder, type TaskPhase, taskPhase } from "../tasks/task-order.js";
 import { isLongRunning } from "./allocation-health.js";
 import type { TaskRunnerOptions } from "./task-runner-options.js";
 import { shutdownDelayNs } from "./shutdown-delay.js";
@@ -38,7 +38,7 @@ const NEW_TASK: StoredTask = { state: NEW_TASK_STATE, handle: null, ended: false
 export class AllocationTasks {
   readonly runners = new Map<string, TaskRunner>();
   readonly #options: AllocationTasksOptions;
-  readonly #gates = new Map<TaskPhase, PhaseGate>();
+  readonly #gates = new Map<TaskPhase, Gate>();
   #intention: StoredProgress["intention"];
   /** A task has ended in a way that ends the others. */
   #isEnding = false;

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 
 import type { Driver, ExitResult, TaskHandle } from "@steppe/drivers";
-import { errorMessage, inBackground, NS_PER_MS, pause } from "@steppe/shared";
+import { errorMessage, inBackground, newGate, NS_PER_MS, pause } from "@steppe/shared";
 import {
   ENGINE_WAIT_EVENT,
   type RollingRestart,
@@ -18,7 +18,6 @@ import { type Deadline, deadlineIn, remainingMs } from "../tasks/deadline.js";
 import type { TaskChange } from "../tasks/task-change.js";
 import type { TaskEnvironment } from "../tasks/task-environment.js";
 import * as events from "../tasks/task-events.js";
-import { newGate } from "../tasks/task-order.js";
 import { applyChangeMode } from "./change-mode.js";
 import { awaitEngine, findHandle } from "./engine-wait.js";
 import { failedStart, type RestartDecision, RestartTracker } from "./restart-tracker.js";

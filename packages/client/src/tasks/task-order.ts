@@ -50,15 +50,3 @@ function endReason(
   if (tasks.some((task) => task.Leader && dead(task))) return { kind: "leaderDead" };
   return mainsDead ? { kind: "mainDead" } : undefined;
 }
-
-/** The tasks of a phase wait for `opened`. */
-export interface PhaseGate {
-  opened: Promise<void>;
-  open: () => void;
-}
-
-export function newGate(): PhaseGate {
-  let open: () => void = () => undefined;
-  const opened = new Promise<void>((resolve) => (open = resolve));
-  return { opened, open };
-}

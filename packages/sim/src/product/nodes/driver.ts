@@ -1,7 +1,7 @@
 import { PassThrough } from "node:stream";
 
 import type { Driver, ExecProcess, TaskConfig, TaskHandle } from "@steppe/drivers";
-import { inBackground, SteppeError } from "@steppe/shared";
+import { inBackground, newGate, SteppeError } from "@steppe/shared";
 
 import type { SimulatedProcess } from "../../process.js";
 import type { Application } from "./application.js";
@@ -77,10 +77,9 @@ export class SimulatedDriver implements Driver {
     const lateMs = application.milliseconds("EXIT_REPORT_MS");
     const { engine } = this.#kernel;
     // A container's exit code needs the engine, but nobody waits for that of a killed one.
-    let noteKill = (): void => undefined;
-    const killed = new Promise<void>((resolve) => (noteKill = resolve));
+    const killed = newGate();
     const reported = application.exited.then((exit) =>
-      engine.returned ? Promise.race([engine.returned, killed]).then(() => exit) : exit,
+      engine.returned ? Promise.race([engine.returned, killed.opened]).then(() => exit) : exit,
     );
     const wait = () => reported.then((exit) => this.#agent.sleep(1 + lateMs).then(() => exit));
     const endedWithoutEngine = new Promise<void>((resolve) =>
@@ -95,7 +94,7 @@ export class SimulatedDriver implements Driver {
       endedWithoutEngine,
       ...(lateMs > 0 && { isRunning: () => this.#agent.sleep(1).then(() => application.isRunning) }),
       kill: async (_signal, timeoutMs) => {
-        noteKill();
+        killed.open();
         if (this.#agent.alive) this.#kernel.terminate(application, timeoutMs);
         await wait();
       },

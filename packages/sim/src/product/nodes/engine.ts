@@ -1,6 +1,8 @@
+import { type Gate, newGate } from "@steppe/shared";
+
 /** A machine's container engine. Like Docker without `live-restore`, it ends its tasks when it stops. */
 export class SimulatedEngine {
-  #outage: { readonly ended: Promise<void>; readonly end: () => void } | undefined;
+  #outage: Gate | undefined;
 
   get isUp(): boolean {
     return this.#outage === undefined;
@@ -8,18 +10,15 @@ export class SimulatedEngine {
 
   /** Resolves at the end of the present outage. */
   get returned(): Promise<void> | undefined {
-    return this.#outage?.ended;
+    return this.#outage?.opened;
   }
 
   stop(): void {
-    if (this.#outage) return;
-    let end = (): void => undefined;
-    const ended = new Promise<void>((resolve) => (end = resolve));
-    this.#outage = { ended, end };
+    this.#outage ??= newGate();
   }
 
   start(): void {
-    this.#outage?.end();
+    this.#outage?.open();
     this.#outage = undefined;
   }
 }
