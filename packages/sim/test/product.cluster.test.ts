@@ -81,6 +81,10 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
     expect((await run(scriptOf(seed))).story.join("\n")).toMatch(/the container engine of n\d is away/);
   });
 
+  test.each([54, 67])("with a release whose stored image was just collected, and seed %i", async (seed) => {
+    expect((await run(scriptOf(seed))).story.join("\n")).toMatch(/job run .* fails: .* does not have the image/);
+  });
+
   test("with a drain just as a node returns", async () => {
     expect((await run(scriptOf(84))).commands).toContain("nodeDrain");
   });
@@ -134,7 +138,6 @@ const NOT_SIMULATED: Record<string, RegExp> = {
     /^(host(Register|Mode|Remove|Reinstate)|instance|controller|engine|work)/,
   "`steppe migrate` needs a Nomad to read from": /^(objectsImport|importsForget)$/,
   "regions.cluster.test.ts requires these of the simulation of several regions": /^multiregion/,
-  "images are files, and their store has a fault test of its own": /^image(Begin|Complete|sCollect)$/,
   "alerts.cluster.test.ts requires these of the simulation of alerts": /^(problemsUpdate|alertsSet)$/,
   "it changes nothing": /^noop$/,
 };
@@ -157,7 +160,7 @@ const TOURS: { jobs: string[]; logVersion?: number; steps: string }[] = [
     logVersion: 3,
     steps: `${"forceLaunch ".repeat(22)}collectGarbage saveSnapshot restoreSnapshot`,
   },
-  { jobs: ["worker"], steps: "dispatch dispatch dispatch dispatch collectGarbage" },
+  { jobs: ["worker"], steps: "deployLate dispatch dispatch dispatch dispatch collectGarbage" },
 ];
 
 describe("the simulation of whole clusters", () => {
@@ -178,6 +181,7 @@ describe("the simulation of whole clusters", () => {
         hasRenames: false,
         hasClusterNetwork: jobs.includes("web"),
         hasIngress: jobs.includes("web"),
+        hasStoredImages: names.includes("deployLate"),
         ...(logVersion && { logVersion }),
       };
       for (const name of (await run(script)).commands) missing.delete(name);

@@ -18,6 +18,7 @@ const LOOPS: Readonly<Record<string, readonly string[]>> = {
   "run-recorder": ["import"],
   "run-output-reader": ["import"],
   "garbage-collector": ["hasFastCollector"],
+  "image-collector": ["hasStoredImages"],
   keyring: [],
   certificates: ["hasIngress"],
   "csi-claims": ["db"],

@@ -459,6 +459,27 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     before: "outcome.success && !this.restartsOnSuccess",
     after: "!this.restartsOnSuccess",
   },
+  {
+    name: "a job can name an image that was collected",
+    needs: ["deployLate"],
+    file: "packages/state/src/commands/jobs/jobs.ts",
+    before: 'if (txn.uses("requireImages")) requireImages(txn, job);',
+    after: "void requireImages;",
+  },
+  {
+    name: "the image of an earlier version is collected",
+    needs: ["hasStoredImages"],
+    file: "packages/state/src/rules/images.ts",
+    before: 'JOB_TABLES = ["jobs", "jobVersions", ',
+    after: 'JOB_TABLES = ["jobs", ',
+  },
+  {
+    name: "the image of a purged job's allocation is collected",
+    needs: ["hasStoredImages", "purge"],
+    file: "packages/state/src/rules/images.ts",
+    before: '"allocJobs", "preparedJobs"]',
+    after: '"preparedJobs"]',
+  },
 ];
 
 export const productMutations: readonly Mutation[] = [...bugs, ...missingFeatures].map((bug) => ({

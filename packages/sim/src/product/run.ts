@@ -16,6 +16,7 @@ import { Nodes } from "./nodes/nodes.js";
 import { CommittedState } from "./promises/committed-state.js";
 import { Promises } from "./promises/promises.js";
 import { setUpIngress, withDomains } from "./steps/https.js";
+import { withStoredImages } from "./steps/images.js";
 import { asProject } from "./steps/compose.js";
 import { oneOf } from "./steps/choices.js";
 import { configureScheduler } from "./steps/commands.js";
@@ -116,6 +117,7 @@ function assemble(world: World, script: Script): Scenario {
     nodeAgents: nodes,
     authority,
     hasFastCollector,
+    hasStoredImages: script.hasStoredImages,
     faults: new Faults(serverOptions(script)),
     onCommit: (store, changes) => promises.onCommit(store, changes),
   });
@@ -151,6 +153,7 @@ function defineJobs(world: World, script: Script): SimulatedJob[] {
   return [...names]
     .map((name) => must(JOB_KINDS[name], `no job ${name}`)(world.randomFor(`job ${name}`)))
     .map((job) => (script.hasProject && job.needs ? asProject(job, job.needs) : job))
+    .map((job) => (script.hasStoredImages ? withStoredImages(job) : job))
     .map((job, at) => (script.hasLastOutage && at === 0 ? withShortLostAfter(job) : job))
     .map((job) => (script.hasStopOnClient ? withStopOnClient(job, script.seed % 3 === 0 ? 8 : 4) : job))
     .map((job) => (script.hasSlowStops ? withSlowStop(job) : job))

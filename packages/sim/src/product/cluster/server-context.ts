@@ -5,6 +5,7 @@ import {
   BackupLoop,
   CertificateManager,
   CSIClaimDriver,
+  ImageCollector,
   JobHistory,
   KeyringManager,
   LeaderLoops,
@@ -21,6 +22,7 @@ import type { Clock, Logger, Random } from "@steppe/shared";
 import type { StateStore } from "@steppe/state";
 import type { Node } from "@steppe/structs";
 
+import { storeWithAllFiles } from "./images.js";
 import { SimulatedKeyring } from "./keys.js";
 
 export const REGION = "global";
@@ -41,6 +43,13 @@ export const FAST_COLLECTOR = {
   deploymentMs: 4000,
   nodeMs: 8000,
 };
+/** How long after its push an image that no job names is kept. */
+export const IMAGE_KEPT_MS = 4000;
+const IMAGE_SETTINGS = {
+  ...SETTINGS,
+  job_gc_interval: FAST_COLLECTOR.intervalMs,
+  images: { ...SETTINGS.images, gc_threshold: IMAGE_KEPT_MS },
+};
 
 export interface ContextParts {
   readonly address: ServerAddress;
@@ -56,6 +65,7 @@ export interface ContextParts {
   readonly region?:
     { readonly name: string; readonly calls: NomadContext["regions"]; readonly token: string } | undefined;
   readonly hasFastCollector: boolean;
+  readonly hasStoredImages?: boolean | undefined;
   readonly keys: ServerKeys;
   readonly clock: Clock;
   readonly random: Random;
@@ -124,6 +134,7 @@ export function makeContext(parts: ContextParts): {
     identities: new WorkloadIdentities(signing, { aud: [], ttl: 0, extra_claims: {} }),
     nodeIdentities: new NodeIdentities(signing),
     events: undefined,
+    images: parts.hasStoredImages ? storeWithAllFiles(raft) : undefined,
     agent: new Proxy({} as NomadContext["agent"], { get: absent }),
   };
   const monitor = new ProblemMonitor(context, { report: () => Promise.resolve(undefined), problemsOf: absent });
@@ -146,6 +157,9 @@ function makeLoops(parts: ContextParts, context: NomadContext, monitor: ProblemM
       new CSIClaimDriver(context),
       new AbandonedRestores(context),
       ...(context.backups ? [new BackupLoop(context), new VolumeHandovers(context)] : []),
+      ...(context.images
+        ? [new ImageCollector({ ...context, config: { ...context.config, settings: IMAGE_SETTINGS } })]
+        : []),
       ...catalogLoops(context),
       new LogVersions(context, raft, members),
       ...(region

@@ -54,7 +54,15 @@ export interface Installation {
 
 export interface Surroundings extends Pick<
   ContextParts,
-  "acme" | "backups" | "hasFastCollector" | "members" | "nodeAgents" | "random" | "region" | "sendAlertRequest"
+  | "acme"
+  | "backups"
+  | "hasFastCollector"
+  | "hasStoredImages"
+  | "members"
+  | "nodeAgents"
+  | "random"
+  | "region"
+  | "sendAlertRequest"
 > {
   readonly network: Network;
   readonly accepts: (peer: number) => boolean;

@@ -35,6 +35,7 @@ export interface ServersOptions {
   /** Set if the servers record problems and send alerts. */
   readonly receiver?: { clientFor(process: OpenedServer["process"]): Surroundings["sendAlertRequest"] };
   readonly hasFastCollector: boolean;
+  readonly hasStoredImages?: boolean;
   /** Called once for each committed entry. `changes` is undefined if the whole state was replaced. */
   readonly onCommit: (state: StateStore, changes: readonly Change[] | undefined) => void;
 }
@@ -153,6 +154,7 @@ export class Servers {
       random: world.randomFor(`handlers ${server.name} ${world.steps}`),
       nodeAgents,
       hasFastCollector: this.#options.hasFastCollector,
+      hasStoredImages: this.#options.hasStoredImages,
       backups: this.#options.backups?.forServer(opened.process),
       region: this.#options.region?.forServer(opened.process),
       sendAlertRequest: this.#options.receiver?.clientFor(opened.process),

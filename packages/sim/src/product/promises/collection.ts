@@ -1,5 +1,5 @@
 // What the servers must keep, and what they must delete, by the tables of docs/reference/retention.md.
-import { NS_PER_SECOND } from "@steppe/shared";
+import { NS_PER_MS, NS_PER_SECOND } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
 import {
   type Allocation,
@@ -14,6 +14,7 @@ import { FAST_COLLECTOR } from "../cluster/server-context.js";
 import type { Problem } from "../model/observations.js";
 import { type CommittedState, describe } from "./committed-state.js";
 import { type Entry, hasEnded, runTimeMs } from "./entry.js";
+import { userOfImage } from "./images.js";
 import { TOLERANCE_MS } from "./retries.js";
 
 const RULE = "what is needed is not collected";
@@ -136,4 +137,7 @@ export function* garbage({ view, nowMs }: CommittedState): Generator<Problem> {
     if (ParentID !== "" && Status === "dead" && isDone && !own.some(mayRun))
       yield { rule, text: `${job} is still stored`, job };
   }
+  for (const image of view.scan("images"))
+    if (isOld(image.PushMs * NS_PER_MS) && !userOfImage(view, image))
+      yield { rule, text: "an old image that no job names is still stored" };
 }

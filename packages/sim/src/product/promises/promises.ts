@@ -18,6 +18,7 @@ import { DeploymentPromises, wrongScaling, wrongUpdate } from "./deployments.js"
 import { DisruptionPromises } from "./disruptions.js";
 import { type Entry, KnownRows } from "./entry.js";
 import { wastedCertificate } from "./https.js";
+import { missingImage } from "./images.js";
 import { earlyReplacement, launchProblem } from "./launches.js";
 import { wrongNode } from "./node-choice.js";
 import { PlacementPromises } from "./placements.js";
@@ -88,7 +89,7 @@ export class Promises implements ApplicationObserver {
     for (const change of changes) {
       this.#tell(change);
       this.#report(this.#judge(entry, change) ?? wrongDeletion(entry, change, this.#hasFastCollector));
-      this.#report(changedAddress(change) ?? wastedCertificate(change, this.#authority));
+      this.#report(changedAddress(change) ?? wastedCertificate(change, this.#authority) ?? missingImage(entry, change));
       this.#report(this.requests.onChange(change, before));
     }
   }

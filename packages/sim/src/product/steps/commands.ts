@@ -8,6 +8,7 @@ import type { Intent } from "../model/model.js";
 import { BAD_VALUE } from "../nodes/application.js";
 import type { Machine } from "../nodes/machine.js";
 import { CSI_PLUGIN, type StorageSystem } from "../nodes/storage-system.js";
+import { pushImage } from "./images.js";
 import { MAIN_GROUP, type Release, type SimulatedJob } from "./jobs.js";
 import type { Command, Scenario } from "./scenario.js";
 
@@ -29,7 +30,8 @@ export function runJob(scenario: Scenario, job: SimulatedJob, release: Release):
     isFirst && job.summary,
   ];
   const text = `job run ${job.id} (${notes.filter(Boolean).join(", ")})`;
-  return { text, path: jobPath(job), body: { Job: file }, job: job.id, intent: submission(scenario, file) };
+  const [intent, preparation] = [submission(scenario, file), job.hasStoredImages ? pushImage(job, release) : undefined];
+  return { text, path: jobPath(job), body: { Job: file }, job: job.id, intent, preparation };
 }
 
 /** Older servers do not record a group's approved version. */

@@ -2,6 +2,7 @@ import type { Random } from "@steppe/shared";
 import { jobKey, versionKey } from "@steppe/state";
 import { type Allocation, type Deployment, deploymentActive, type Job, type RebalancePlan } from "@steppe/structs";
 
+import { FAST_COLLECTOR, IMAGE_KEPT_MS } from "../cluster/server-context.js";
 import { CPU_MHZ, isSameName, MEMORY_MB } from "../model/job-file.js";
 import type { Intent } from "../model/model.js";
 import { type Application, BAD_VALUE } from "../nodes/application.js";
@@ -17,6 +18,7 @@ import {
   submission,
   valueOf,
 } from "./commands.js";
+import { pushImage } from "./images.js";
 import type { Release, SimulatedJob } from "./jobs.js";
 import type { Command, Scenario, Step } from "./scenario.js";
 
@@ -335,3 +337,11 @@ export const JOB_STEPS: Readonly<Record<string, Step>> = {
     return send(`service delete ${describe(alloc)}`, path, undefined, { method: "DELETE" });
   }),
 };
+
+/** A release that names its image about when the collector deletes that. The servers may then refuse the job. */
+export const deployLate: Step = onJob(anyJob, async ({ scenario, job, random, number }) => {
+  const release = { name: `r${number}` };
+  if (!(await scenario.send(pushImage(job, release)))) return;
+  await scenario.sleep(IMAGE_KEPT_MS + random.next() * FAST_COLLECTOR.intervalMs);
+  if (!scenario.haveFaultsEnded) await scenario.send({ ...runJob(scenario, job, release), preparation: undefined });
+});

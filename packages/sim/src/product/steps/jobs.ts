@@ -37,6 +37,7 @@ export interface SimulatedJob {
   /** Whether a release of this batch job can crash. */
   readonly mayCrash?: boolean;
   readonly hasTemplate?: boolean;
+  readonly hasStoredImages?: boolean;
   readonly launches?: "dispatch" | "periodic";
   /** The job that must be complete first. */
   readonly needs?: SimulatedJob;

@@ -47,6 +47,8 @@ export interface Command extends Pick<JsonRequest, "path" | "body"> {
   readonly job?: string | undefined;
   /** What the model makes of it. */
   readonly intent?: Intent | undefined;
+  /** A request that the command sends first, and without which it fails. */
+  readonly preparation?: Pick<JsonRequest, "path" | "body"> | undefined;
 }
 
 /** One thing that can happen at any moment. It draws all its choices from `random`, which no other step uses. */
@@ -140,6 +142,7 @@ export class Scenario {
   }
 
   async request<T>(command: Omit<Command, "text">): Promise<T> {
+    if (command.preparation) await this.#exchange(command.preparation);
     const finish = command.intent && this.parts.model.begin(command.intent);
     try {
       const response = await this.#exchange<T>(command);

@@ -6,13 +6,13 @@ import type { Outsider } from "../nodes/node-row.js";
 import { chance, oneOf, pick } from "./choices.js";
 import { stopEngine } from "./engine-faults.js";
 import { FAULT_STEPS, SERVER_FAULTS } from "./fault-steps.js";
-import { JOB_STEPS } from "./job-steps.js";
+import { deployLate, JOB_STEPS } from "./job-steps.js";
 import { JOB_KINDS } from "./jobs.js";
 import { OPERATOR_STEPS } from "./operator-steps.js";
 import type { Step } from "./scenario.js";
 
 const COMMON_STEPS = { ...JOB_STEPS, ...OPERATOR_STEPS, ...FAULT_STEPS };
-export const STEPS: Readonly<Record<string, Step>> = { ...COMMON_STEPS, stopEngine };
+export const STEPS: Readonly<Record<string, Step>> = { ...COMMON_STEPS, stopEngine, deployLate };
 
 /** How much more often a step comes than one that is not listed. */
 const WEIGHTS: Readonly<Record<string, number>> = {
@@ -108,6 +108,8 @@ export interface Script {
   readonly hasStopOnClient: boolean;
   /** Whether container engines stop, among the steps and once in the repaired cluster. */
   readonly hasEngineFaults: boolean;
+  /** Whether each release has a stored image. Only with the fast collector, and never with older servers. */
+  readonly hasStoredImages: boolean;
   /** Whether tasks take six seconds to stop. */
   readonly hasSlowStops: boolean;
   /** Whether drivers report exits late. Only tests set it. */
@@ -158,8 +160,12 @@ export function drawScript(seed: number, seconds = 30): Script {
   const hasStopOnClient = chance(seededRandom(seed + 13_001_612), 0.12);
   // This offset leaves the steps of the tests' earlier seeds as they were.
   const hasEngineFaults = chance(seededRandom(seed + 15_699_975), 0.1) && logVersion === LOG_VERSION;
-  const faults = [...(hasStopOnClient ? ["silenceNode"] : []), ...(hasEngineFaults ? ["stopEngine"] : [])];
-  const enabled = [...(narrow?.steps ?? broad), ...faults];
+  const hasStoredImages = drawsStoredImages(seed) && logVersion === LOG_VERSION;
+  const ofFeatures = { silenceNode: hasStopOnClient, stopEngine: hasEngineFaults, deployLate: hasStoredImages };
+  const enabled = [
+    ...(narrow?.steps ?? broad),
+    ...Object.entries(ofFeatures).flatMap(([name, isOn]) => (isOn ? name : [])),
+  ];
   const meanMs = Math.max(oneOf(random, 500, 1000, 2000), narrow ? 1000 : 0);
   const isCalm = narrow?.isCalm === true;
   const gapMs = (): number => (isCalm ? CALM_MS + exponential(random, 500) : exponential(random, meanMs));
@@ -187,11 +193,16 @@ export function drawScript(seed: number, seconds = 30): Script {
     isCalm,
     hasStopOnClient,
     hasEngineFaults,
+    hasStoredImages,
     seconds,
     steps,
     ...features,
   };
 }
+
+/** This offset too leaves the tests' earlier seeds as they were. */
+const drawsStoredImages = (seed: number): boolean =>
+  drawFeatures(seed).hasFastCollector && chance(seededRandom(seed + 17_063_701), 0.35);
 
 interface NarrowRun {
   readonly jobs: string[];
