@@ -68,6 +68,24 @@ unlessMissing(missingForDockerMachine).describe("no two runs of one service over
     expect(runs()).toBe("+command -command +two -two");
   });
 
+  test("a command of a name that only the file has does not run beside the old name", async () => {
+    const run = (file: string, service: string) =>
+      machine.steppe(`compose run -file ${file} -p shop -T ${service} new`);
+    writeFileSync(machine.path("renamed.yaml"), fileWith("summary").replaceAll("migrate", "upgrade"));
+    const withBoth = fileWith("report").replace("  web:", '  summary: { <<: *run, x-schedule: "0 0 29 2 *" }\n  web:');
+    writeFileSync(machine.path("added.yaml"), withBoth);
+    hold();
+    const output = expect.stringContaining("summary may be the new name of report");
+    expect(await run("renamed.yaml", "summary")).toMatchObject({ code: 1, output });
+    await ok("compose run -p shop -detach migrate old");
+    const refusal = expect.stringContaining("migrate runs only once at a time");
+    expect(await run("renamed.yaml", "upgrade")).toMatchObject({ code: 1, output: refusal });
+    inVolume("rm hold");
+    await until(async () => (await run("renamed.yaml", "upgrade")).code === 0, "the end of the old name's command");
+    expect(await run("added.yaml", "summary")).toMatchObject({ code: 0 });
+    expect(runs()).toBe("+old -old +new -new +new -new");
+  });
+
   test("a launch waits for a command of its service, and a renamed schedule for that launch", async () => {
     hold();
     await ok("compose run -p shop -detach report command");

@@ -81,13 +81,22 @@ export async function findReleased(invocation: Invocation, { changes = false } =
 }
 
 /** Many directories are called `app` or `deploy`, and colleagues share a namespace. */
-function refuseOtherProject({ name, services }: ReleasedProject, options: LoadOptions): void {
+function refuseOtherProject(project: ReleasedProject, options: LoadOptions): void {
+  const { removed, isNamedAfterDirectory } = compareWithFile(project, options);
+  if (!isNamedAfterDirectory || removed.length === 0) return;
+  const [name, others] = [project.name, removed.map(({ task }) => task.Name).join(", ")];
+  const reason = `the project "${name}" has services that ${options.file} lacks (${others}). If it is yours, add -project-name ${name}`;
+  throw errors.invalid({ reason });
+}
+
+/** `removed` are the released services that the file has in none of its profiles. */
+export function compareWithFile(
+  { services }: ReleasedProject,
+  options: LoadOptions,
+): { removed: ReleasedService[]; isNamedAfterDirectory: boolean } {
   const { project, isNamedAfterDirectory } = loadProject({ ...options, profiles: ["*"] });
   const written = Object.keys(project.services).map(taskNameOf);
-  const others = services.map(({ task }) => task.Name).filter((each) => !written.includes(each));
-  if (!isNamedAfterDirectory || others.length === 0) return;
-  const reason = `the project "${name}" has services that ${options.file} lacks (${others.join(", ")}). If it is yours, add -project-name ${name}`;
-  throw errors.invalid({ reason });
+  return { removed: services.filter(({ task }) => !written.includes(task.Name)), isNamedAfterDirectory };
 }
 
 export const servicesOf = (job: Job): ReleasedService[] =>

@@ -43,9 +43,18 @@ import { readHealth, wait, waitingFor } from "../../waiting/wait.js";
 import { connectTerminal } from "../allocations/allocation-exec.js";
 import { buildImages } from "./builds.js";
 import { environmentOf, usesTerminal } from "./command-flags.js";
-import { findFiles, findReleased, findService, type ReleasedProject, requireService, servicesOf } from "./lookup.js";
+import {
+  compareWithFile,
+  findFiles,
+  findReleased,
+  findService,
+  type ReleasedProject,
+  type ReleasedService,
+  requireService,
+  servicesOf,
+} from "./lookup.js";
 import { Observer } from "./observer.js";
-import { allowsUnlimitedMemory, Project, withPolicyHint } from "./project.js";
+import { allowsUnlimitedMemory, loadOptionsOf, Project, withPolicyHint } from "./project.js";
 import { readStorageValues, readValues, storeValues } from "./values.js";
 
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
@@ -66,6 +75,7 @@ export async function runOneOff(invocation: Invocation): Promise<number> {
   if (Lifecycle)
     throw errors.invalid({ reason: `${task} shares the network of ${source.group.Name}: use \`steppe compose exec\`` });
   refuseSecondRun(project, source);
+  if (!source.isReleased && runsAlone(source)) refuseBesideOldName(invocation, project, source);
   const oneOff = oneOffJob(request, source);
   for (const [place, reason] of oneOff.readOnly)
     invocation.note(`${place} is read-only here, because ${reason}. \`steppe compose exec\` can write to it`);
@@ -113,7 +123,7 @@ async function refusePublishedPort({ api, flags }: Invocation): Promise<void> {
 }
 
 /** The servers would hold the command back, and it would then repeat work that its user may not know of. */
-function refuseSecondRun({ rows }: ReleasedProject, source: OneOffSource): void {
+function refuseSecondRun({ rows }: ReleasedProject, source: ReleasedService): void {
   const { job, task } = source;
   const isRun = ({ ID, ParentID, Periodic, Meta }: ProjectJobRow): boolean =>
     (ID === job.ID && !Periodic) || ParentID === job.ID || Meta?.[ONE_OFF_META] === task.Name;
@@ -121,6 +131,20 @@ function refuseSecondRun({ rows }: ReleasedProject, source: OneOffSource): void 
   if (!other) return;
   const advice = `Wait for its end, or stop it with ${commandFor("stop", other)}`;
   throw errors.invalid({ reason: `${task.Name} runs only once at a time, and "${other.ID}" has not ended. ${advice}` });
+}
+
+/**
+ * A service that only the file has may be the new name of one that the file has removed. The servers know nothing of
+ * that before the release, and so would launch the old schedule beside the command.
+ */
+function refuseBesideOldName(invocation: Invocation, project: ReleasedProject, source: OneOffSource): void {
+  const { removed } = compareWithFile(project, loadOptionsOf(invocation.with(findFiles(invocation))));
+  for (const old of removed.filter(({ job }) => Boolean(job.Periodic) === Boolean(source.job.Periodic))) {
+    refuseSecondRun(project, old);
+    if (!old.job.Periodic || old.job.Stop) continue;
+    const reason = `${source.task.Name} may be the new name of ${old.task.Name}, whose schedule could launch beside it`;
+    throw errors.invalid({ reason: `${reason}. Run \`steppe compose up\` first, or run ${old.task.Name}` });
+  }
 }
 
 function requestOf(invocation: Invocation, project: string): OneOffRequest {
