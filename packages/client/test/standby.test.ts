@@ -65,7 +65,7 @@ afterEach(async () => {
   await removeTemporaryDirectories();
 });
 
-async function startAgent({ clock = systemClock, socketFile = join(root, "socket"), ...access } = {}) {
+async function startAgent({ clock = systemClock, socketFile = join(root, "socket"), hasProxy = true, ...access } = {}) {
   const address = `127.0.0.1:${servers.address().port}`;
   const known = [{ address, isEncrypted: false, isOnThisMachine: false }];
   const agent = new Standby({
@@ -86,7 +86,7 @@ async function startAgent({ clock = systemClock, socketFile = join(root, "socket
   const handovers = [];
   agent.onHandover((handover) => handovers.push(handover));
   const files = { root, directory: join(root, "ingress"), mode: 0o600 };
-  agent.order("proxy", { kind: "proxy", ...files, given: GIVEN, layoutFile: join(root, "layout") });
+  if (hasProxy) agent.order("proxy", { kind: "proxy", ...files, given: GIVEN, layoutFile: join(root, "layout") });
   agents.push(agent);
   await agent.recall();
   return Object.assign(agent, { handovers });
@@ -133,6 +133,29 @@ test("gives the proxy a new domain and its certificate, and leaves the layout fo
   await until(() => fileOf("routes/blog.test") === "127.0.5.3:80", "the removal");
   await until(() => !existsSync(join(root, "ingress", "certificates/blog.test")), "the key's removal");
   expect(readFileSync(join(root, "layout"), "utf8")).toBe(layout);
+});
+
+test("goes on for a proxy whose next agents recall it, and exit before they have recovered that proxy", async () => {
+  (await startAgent()).close();
+  await routedTo("233.252.0.1:80");
+  for (const address of ["233.252.0.2", "233.252.0.3"]) {
+    (await startAgent({ hasProxy: false })).close();
+    list([address]);
+    await routedTo(`${address}:80`);
+  }
+});
+
+test("gives up an earlier agent's orders that the next one does not repeat", async () => {
+  let skippedMs = 0;
+  const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + skippedMs };
+  (await startAgent()).close();
+  await routedTo("233.252.0.1:80");
+  const first = await oneStandby();
+  const next = await startAgent({ clock, hasProxy: false });
+  await oneStandby(first);
+  // A longer step would count as a stall.
+  for (; skippedMs < 62_000; skippedMs += 1000) next.order("other", undefined);
+  await noProcess();
 });
 
 test.each(["SIGKILL", "SIGTERM"])("is started again after %s while no agent runs", async (signal) => {

@@ -45,11 +45,12 @@ export interface NetworkOrders extends Omit<WantedSetup, "layout"> {
 }
 
 export type Orders = ProxyOrders | NetworkOrders;
+export type NamedOrders = Orders & { readonly name?: string };
 
 /** From the agent, at least once a second. Each field replaces the last value. */
 export interface Update {
   readonly access?: Access;
-  readonly orders?: readonly Orders[];
+  readonly orders?: readonly NamedOrders[];
 }
 
 /** The last message of a standby that has done the agent's work. */
@@ -58,4 +59,6 @@ export interface Handover {
   readonly entries?: readonly NetworkEntry[] | undefined;
   /** Why its last step has failed. */
   readonly failure?: string | undefined;
+  /** What it has worked on. */
+  readonly orders?: Update["orders"];
 }

@@ -41,7 +41,7 @@ async function handOver(agent: Socket): Promise<void> {
   isHandingOver = true;
   agent.on("error", exit);
   const handover = await (await followers)?.stop();
-  agent.end(handover ? `${JSON.stringify(handover)}\n` : "", exit);
+  agent.end(handover ? `${JSON.stringify({ ...handover, orders: known.value?.orders })}\n` : "", exit);
 }
 
 process.title = "steppe-standby";

@@ -7,7 +7,14 @@ import { findPackageFile } from "@steppe/shared/package-file";
 import { HEARTBEAT_MS, readMessages } from "@steppe/sidecar";
 
 import { type DetachedProcess, keeperPrefix, KILLED, killKept, startKept } from "../name-server/detached-process.js";
-import { type Access, BEGUN, type Handover, MESSAGE_CHARACTERS_MAX, type Orders } from "./messages.js";
+import {
+  type Access,
+  BEGUN,
+  type Handover,
+  MESSAGE_CHARACTERS_MAX,
+  type NamedOrders,
+  type Orders,
+} from "./messages.js";
 
 /** The standby begins after three seconds without a heartbeat. */
 const STALL_MS = 2500;
@@ -16,6 +23,8 @@ const RESTART_DELAY_MS = 2000;
 const FAILURES_TO_REPORT = 3;
 /** A process that has run for this long has started. */
 const STARTED_AFTER_MS = 10_000;
+/** Long enough for an agent to recover its tasks, whose hooks then give their own orders. */
+const INHERITED_MS = 60_000;
 
 export interface StandbyOptions {
   /** In a directory that only the agent's user can enter. */
@@ -33,6 +42,9 @@ export class Standby {
   readonly #options: StandbyOptions;
   /** As JSON, by a name that the hook has chosen. */
   readonly #orders = new Map<string, string>();
+  /** The names of the orders that an earlier agent has given, and that no hook of this one has replaced yet. */
+  readonly #inherited = new Set<string>();
+  #inheritedUntilMs = 0;
   readonly #listeners = new Set<(handover: Handover) => void>();
   /** The keeper of the process. */
   #child: DetachedProcess | undefined;
@@ -65,7 +77,8 @@ export class Standby {
   /** Replaces the orders of that name, or withdraws them. They take effect after the first `recall`. */
   order(name: string, orders: Orders | undefined): void {
     if (this.#isClosed) return;
-    if (orders) this.#orders.set(name, JSON.stringify(orders));
+    this.#inherited.delete(name);
+    if (orders) this.#orders.set(name, JSON.stringify({ ...orders, name }));
     else this.#orders.delete(name);
     this.#look();
   }
@@ -105,9 +118,12 @@ export class Standby {
 
   async #takeOver(child?: DetachedProcess): Promise<void> {
     const { socketFile, clock, logger } = this.#options;
+    if (!child) this.#prefix = await keeperPrefix();
     const received = await requestHandover(socketFile, clock);
+    if (!child) this.#inherit(received?.orders ?? []);
+    this.#inheritedUntilMs = clock.monotonicMs() + INHERITED_MS;
     // A child that sends no handover may have written routes, and died.
-    const handover = received ?? (child && {});
+    const handover = received ? { entries: received.entries, failure: received.failure } : child && {};
     killKept(child);
     // A standby that has not responded, or is being started again, exits when it misses its socket.
     await rm(socketFile, { force: true }).catch(() => undefined);
@@ -115,15 +131,27 @@ export class Standby {
     if (received?.failure) logger.warn("the standby could not update the node's routes", { reason: received.failure });
     else if (received) logger.info("the agent takes the node's routes over from its standby");
     for (const listener of this.#listeners) if (handover) listener(handover);
-    this.#prefix = await keeperPrefix();
     this.#mayStart = true;
     this.#look();
+  }
+
+  /** The first hook recalls the standby for all. An agent that then dies or hangs must not leave the others without. */
+  #inherit(orders: readonly NamedOrders[]): void {
+    for (const one of orders) {
+      if (one.name === undefined || this.#orders.has(one.name)) continue;
+      this.#orders.set(one.name, JSON.stringify(one));
+      this.#inherited.add(one.name);
+    }
   }
 
   #look(): void {
     const { clock } = this.#options;
     if (this.#isClosed) return;
     if (this.#hasStalled()) return this.#recallChild();
+    if (clock.monotonicMs() > this.#inheritedUntilMs) {
+      for (const name of this.#inherited) this.#orders.delete(name);
+      this.#inherited.clear();
+    }
     if (this.#orders.size === 0) {
       killKept(this.#child);
       this.#timer?.clear();
