@@ -26,7 +26,9 @@ async function startClient(fields: object = {}) {
   const queries = new Map<string, (response: unknown) => void>();
   const request = ({ path }) => new Promise((resolve) => queries.set(/service\/(\w+)/.exec(path)[1], resolve));
   const Templates = [{ ...TEMPLATE, ChangeMode: "restart", ...fields }];
-  const { setup, task, directories } = await setUpTask([templatesHook], { Templates }, { clock, pool: { request } });
+  const parts = { clock, pool: { request } };
+  const { directories, record, ...first } = await setUpTask([templatesHook], { Templates }, parts);
+  let { setup, task } = first;
   stop = () => setup.stop("detached");
   let index = 0;
   const pass = async (delayMs: number) => {
@@ -51,6 +53,17 @@ async function startClient(fields: object = {}) {
   setup.onRunning();
   return {
     pass,
+    /** The next agent finds the task running, and db on these ports. */
+    restartAgent: async (...ports: number[]) => {
+      await stop();
+      queries.clear();
+      const { changes } = task;
+      ({ setup, task } = await setUpTask([templatesHook], { Templates }, parts, directories, record));
+      Object.assign(task, { running: true, hasRun: true, changes, applyChange: async (one) => void changes.push(one) });
+      setup.onRunning();
+      await Promise.all([setup.resume(), respond("db", ports), respond("web", [2])]);
+      await pass(1000);
+    },
     register: (name: string, ...ports: number[]) => respond(name, ports).then(() => pass(1000)),
     given: async () => [await readFile(path.join(directories.local, "out"), "utf8"), task.changes.length],
   };
@@ -82,6 +95,31 @@ test("one that stays away is dropped after 30 seconds, and other changes do not 
   await pass(26_000);
   expect(await given()).toEqual(["db 1;web 4;", 1]);
   await pass(4000);
+  expect(await given()).toEqual(["web 4;", 2]);
+});
+
+test.each([
+  ["before", true],
+  ["during", false],
+])("a service that has left %s a restart of the agent restarts nothing if it returns", async (_name, isBefore) => {
+  const { register, restartAgent, pass, given } = await startClient();
+  if (isBefore) await register("db");
+  await restartAgent();
+  await pass(25_000);
+  await register("db", 1);
+  await pass(60_000);
+  expect(await given()).toEqual(["db 1;web 2;", 0]);
+});
+
+test("one that stays away is dropped 30 seconds after that restart, and is not awaited after the next", async () => {
+  const { register, restartAgent, pass, given } = await startClient();
+  await restartAgent();
+  await pass(26_000);
+  expect(await given()).toEqual(["db 1;web 2;", 0]);
+  await pass(5000);
+  expect(await given()).toEqual(["web 2;", 1]);
+  await restartAgent();
+  await register("web", 4);
   expect(await given()).toEqual(["web 4;", 2]);
 });
 

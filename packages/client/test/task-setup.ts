@@ -21,6 +21,7 @@ export async function setUpTask(
   fields: Partial<Task>,
   parts: Partial<NodeContext> = {},
   given?: TaskDirectories,
+  record = new TaskRecord({}, () => Promise.resolve()),
 ) {
   const directories = given ?? (await preparedTask()).directories;
   const root = path.dirname(directories.task);
@@ -57,7 +58,7 @@ export async function setUpTask(
       task: group.Tasks[0],
       driver: undefined,
       directory: new AllocationDirectory({ allocationsDirectory: root, driversDirectory: root, allocationId: "" }),
-      record: new TaskRecord({}, () => Promise.resolve()),
+      record,
       node: () => NODE,
       networkStatus: () => NO_ADDRESS,
       hostVariables: {},
@@ -67,5 +68,5 @@ export async function setUpTask(
     },
     task,
   );
-  return { setup, task, directories };
+  return { setup, task, directories, record };
 }

@@ -45,6 +45,8 @@ interface Written {
   readonly differs?: boolean;
   /** `Rendering.expiriesMs`. Each belongs only to the first change that has it. */
   readonly expiriesMs?: readonly number[];
+  /** `RecentInstances.listedQueries`. */
+  readonly listedQueries?: readonly string[] | undefined;
 }
 
 /** The next step for one template. */
@@ -258,14 +260,16 @@ class TemplatesHook implements TaskHook {
     const isLost = !running && !this.#files.exists(template);
     if (template.Once && known?.text !== undefined && !isLost) return undefined;
     const parsed = (this.#parsed[index] ??= await this.#parse(index, template));
-    const rendering = render(template, parsed, sources, this.#recentInstances[index]);
+    const recent = this.#recentInstances[index];
+    const rendering = render(template, parsed, sources, recent);
     const { text, inputs, expiriesMs } = rendering;
     missing.push(...rendering.missing);
     if (rendering.missing.length > 0) return undefined;
     if (!sources.isEnvKnown && (rendering.readsEnvironment || template.DestPath.includes("${"))) return undefined;
+    if (recent?.awaitsEarlierInstances((running && known?.listedQueries) || [])) return undefined;
     const rewrites = isLost || (!running && (task.RestartPolicy.RenderTemplates || known?.differs));
     if (inputs === known?.inputs && !rewrites) return undefined;
-    const written = { ...describe(template, text), inputs, expiriesMs };
+    const written = { ...describe(template, text), inputs, expiriesMs, listedQueries: recent?.listedQueries };
     this.#reportUnquoted(rendering.unquoted);
     if (known?.inputs === UNRECORDED && running) {
       const again = render(template, parsed, { ...sources, nowMs: sources.nowMs + ANOTHER_TIME_MS });
