@@ -7,6 +7,13 @@ export const errors = defineErrors({
       "the repository is gone. Bring it back, or begin again with `steppe setup backup -destroy` and `steppe setup backup`",
   },
   nodeSilent: { message: "node {node} does not respond" },
+  machineResponds: {
+    message:
+      "the machine of node {node} still responds, so its tasks may still accept writes, and its data is newer " +
+      "than any backup. Start its agent, which loses nothing. To restore anyway, switch that machine off. " +
+      "If it has been set up anew, add -old-node-is-off -force",
+    status: 409,
+  },
   nodeTooOld: { message: "node {node} runs a release without backups: upgrade it" },
   nodeFailed: { message: "node {node}: {reason}" },
   volumeGone: { message: "the volume {name} has been deleted" },

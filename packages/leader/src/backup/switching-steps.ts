@@ -24,6 +24,7 @@ import {
 import { moveAllocations, withoutDelay } from "../allocations/move-allocations.js";
 import { errors } from "./errors.js";
 import { requestOfNode } from "./node-work.js";
+import { checkMachinesAreOff } from "./old-machine.js";
 import { sourcesOf, type StepResult, volumeOf } from "./operation.js";
 import { saveVolumes } from "./saving-steps.js";
 import { runTask, type StepRun, waitUntilClear } from "./step-run.js";
@@ -109,7 +110,14 @@ export async function stopAllocations(context: ServerContext, allocs: readonly A
   if (unmarked.length > 0) await moveAllocations(context, unmarked, EvalTrigger.allocStop, withoutDelay);
 }
 
+/** The node may have become silent only after the request was checked, or its machine may have been switched on. */
+async function checkOldMachines({ context, row: { Operation } }: StepRun): Promise<void> {
+  if (Operation.Request?.OldNodeIsOff && !Operation.Request.Force)
+    await checkMachinesAreOff(context, sourcesOf(context.state, Operation));
+}
+
 export async function stopUsers(run: StepRun): Promise<StepResult> {
+  await checkOldMachines(run);
   const longestMs = usersOf(run).reduce(
     (longest, { Job, TaskGroup }) => Math.max(longest, stopTimeMs(findGroup(Job, TaskGroup))),
     0,
@@ -128,7 +136,8 @@ export async function stopUsers(run: StepRun): Promise<StepResult> {
 }
 
 /** The last look before the switch, which is the entry that ends this step. */
-export function checkSwitch(run: StepRun): StepResult {
+export async function checkSwitch(run: StepRun): Promise<StepResult> {
+  await checkOldMachines(run);
   const { state } = run.context;
   const { Operation } = run.row;
   const [user] = usersOf(run);

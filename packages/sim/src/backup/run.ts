@@ -26,7 +26,10 @@ const OPERATIONS = {
   "restore elsewhere": { Kind: "restore", Node: "n2" },
   "restore from a dead node": { Kind: "restore", Node: "n2", OldNodeIsOff: true },
   "restore from a cut-off node": { Kind: "restore", Node: "n2", OldNodeIsOff: true },
+  "restore from a node that is not off": { Kind: "restore", Node: "n2", OldNodeIsOff: true },
 } as const;
+/** The team is wrong about the machine, so the servers must notice that it still runs the database. */
+const WRONG_CLAIM = "restore from a node that is not off";
 
 const FAULTS = [
   "none",
@@ -52,7 +55,8 @@ export interface BackupScript {
 export const BACKUP_SCRIPTS: readonly BackupScript[] = Object.entries(OPERATIONS).flatMap(([operation, request]) =>
   [...BACKUP_STEPS[request.Kind], "end"].flatMap((step) =>
     FAULTS.filter((fault) => (step === "end" ? ["none", "older state"].includes(fault) : fault !== "none"))
-      .filter((fault) => !("OldNodeIsOff" in request && fault.startsWith("source")))
+      .filter((fault) => operation !== WRONG_CLAIM || fault === "source agent")
+      .filter((fault) => operation === WRONG_CLAIM || !("OldNodeIsOff" in request && fault.startsWith("source")))
       .map((fault) => ({ operation: operation as BackupScript["operation"], step, fault })),
   ),
 );
@@ -105,7 +109,7 @@ class Team {
     await this.#prepare();
     if (request.Kind === "restore")
       this.#model.restorable = this.#storage.writesIn(this.#row?.Saved[0]?.Snapshot ?? "");
-    if ("OldNodeIsOff" in request) await this.#loseSource();
+    if ("OldNodeIsOff" in request && script.operation !== WRONG_CLAIM) await this.#loseSource();
     let fault: Promise<void> | undefined;
     this.#onCommit = () => {
       if (this.#row?.Operation?.Step === script.step) fault ??= this.#fault();
@@ -220,7 +224,9 @@ class Team {
     else if (fault === "older state") await this.#restoreOlderState();
     else if (fault !== "none") {
       const end = this.#begin(fault);
-      await site.sleep(this.#chance() < 0.6 ? 4000 : 150_000 * this.#chance());
+      const lengthMs = this.#chance() < 0.6 ? 4000 : 150_000 * this.#chance();
+      // Only a long fault makes the node silent.
+      await site.sleep(this.script.operation === WRONG_CLAIM ? 60_000 + lengthMs : lengthMs);
       end();
     }
   }

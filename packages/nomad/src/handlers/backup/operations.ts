@@ -6,6 +6,7 @@ import {
   backupSecretsOf,
   backupSetOf,
   backupSetsIn,
+  checkMachinesAreOff,
   isCovered,
   isRunning,
   newOperation,
@@ -36,7 +37,6 @@ import {
 import { errors as nomadErrors } from "../../errors.js";
 import { checkNameOwner, checkVolume } from "../volumes/host-volume-rules.js";
 import { errors, invalid, refused } from "./errors.js";
-import { checkMachinesAreOff } from "./old-machine.js";
 import { chooseBackups, isNamed, selectVolumes, storedBackups } from "./selection.js";
 import { planTransfers, type TransferPlan, usersOf } from "./transfer-plan.js";
 

@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from "@jest/globals";
+import { checkMachinesAreOff } from "@steppe/leader";
 
-import { checkMachinesAreOff } from "../../../src/handlers/backup/old-machine.js";
 import { A, B, BeatingCluster } from "../nodes/beating-cluster.js";
 import { addWorker } from "../scheduling.js";
 

@@ -1,9 +1,9 @@
 // A node is also silent when only its agent is stopped. Its database still takes writes, which a restore would lose.
-import { areBackupsSuspended } from "@steppe/leader";
 import type { ServerContext } from "@steppe/server-context";
 import { type DynamicHostVolume, isUnresponsiveNode, type Node, sharesMachine } from "@steppe/structs";
 
-import { refused } from "./errors.js";
+import { errors } from "./errors.js";
+import { areBackupsSuspended } from "./settings.js";
 
 /** @throws 409 if the node of one of these volumes is silent, although its machine responds */
 export async function checkMachinesAreOff(
@@ -19,10 +19,5 @@ export async function checkMachinesAreOff(
     .filter((node) => isUnresponsiveNode(node) && !sharesMachine(node) && !isAddressReused(node));
   const responses = await Promise.all(suspects.map((node) => duties.machineResponds(node)));
   const running = suspects[responses.indexOf(true)];
-  if (!running) return;
-  throw refused(
-    `the machine of node ${running.Name} still responds, so its tasks may still accept writes, and its data is newer ` +
-      "than any backup. Start its agent, which loses nothing. To restore anyway, switch that machine off. " +
-      "If it has been set up anew, add -old-node-is-off -force",
-  );
+  if (running) throw errors.machineResponds({ node: running.Name });
 }
