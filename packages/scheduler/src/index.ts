@@ -48,3 +48,4 @@ export { findRegrouping } from "./reconciliation/regrouping.js";
 export { isNodePin } from "./nodes/volumes.js";
 export { obstacleToMove, type VolumeMove } from "./volume-move.js";
 export { copiesOf, presentGroup } from "./reconciliation/renamed-copies.js";
+export { lastStarted } from "./reconciliation/predecessors.js";

@@ -1,10 +1,13 @@
 // Sticky disks that no allocation has. Each may be the only copy of its data.
 import type { Finding } from "@steppe/leader";
+import { lastStarted } from "@steppe/scheduler";
+import { NS_PER_SECOND } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
   type Allocation,
   DISK_ATTRIBUTES,
+  EMPTY_DISK_MESSAGE,
   findGroup,
   hasStarted,
   isTrialCanary,
@@ -39,11 +42,22 @@ export function stickyDiskProblems(view: ReadView, node: Node, nowMs: number): F
   });
   // A node that is away reports nothing, and may never return.
   const away = isUnreachableNode(node) ? view.byIndex("allocations", "byNode", node.ID) : [];
-  return [...reported, ...away.filter(isReplacedWithoutDisk).map(({ ID }) => problem(ID, stranded))];
+  const replaced = away.filter((alloc) => isReplacedWithoutDisk(view, node, alloc));
+  return [...reported, ...replaced.map(({ ID }) => problem(ID, stranded))];
 }
 
-function isReplacedWithoutDisk(alloc: Allocation): boolean {
-  const isAway = alloc.ClientStatus === AllocClientStatus.lost || alloc.ClientStatus === AllocClientStatus.unknown;
-  const group = isAway && alloc.NextAllocation ? findGroup(alloc.Job, alloc.TaskGroup) : undefined;
-  return group !== undefined && keepsFiles(alloc.Job, group) && !isTrialCanary(alloc) && hasStarted(alloc);
+function isReplacedWithoutDisk(view: ReadView, node: Node, alloc: Allocation): boolean {
+  const group = alloc.NextAllocation ? findGroup(alloc.Job, alloc.TaskGroup) : undefined;
+  if (!group || !keepsFiles(alloc.Job, group) || isTrialCanary(alloc)) return false;
+  // One that has not started has the disk of its predecessor on this node, or leaves it there.
+  const writer = lastStarted(view, alloc);
+  if (!hasStarted(writer) || writer.NodeID !== node.ID) return false;
+  if (alloc.ClientStatus === AllocClientStatus.lost || alloc.ClientStatus === AllocClientStatus.unknown) return true;
+  // It had ended before the node left. The node has reported, or deleted, what was left behind until then.
+  const states = Object.values(view.get("allocations", alloc.NextAllocation ?? "")?.TaskStates ?? {});
+  return states
+    .flatMap((state) => state?.Events ?? [])
+    .some(
+      ({ Message, Time }) => Message?.startsWith(EMPTY_DISK_MESSAGE) && Time >= node.StatusUpdatedAt * NS_PER_SECOND,
+    );
 }

@@ -275,7 +275,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     name: "an empty disk has no event",
     needs: ["store"],
     file: `${CLIENT}/hooks/previous-allocation/hook.ts`,
-    before: "context.emit(events.diskMigration(`Starting with an empty disk: ${reason}`));",
+    before: "context.emit(events.diskMigration(`${EMPTY_DISK_MESSAGE}: ${reason}`));",
     after: "",
   },
   {

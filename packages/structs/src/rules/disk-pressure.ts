@@ -31,6 +31,9 @@ export interface AssignedDisk {
 /** The text of the task event by which the servers know that a disk has migrated. */
 export const diskReceivedMessage = (previousID: string): string => `Received the disk of allocation ${previousID}`;
 
+/** How the text of the task event begins by which the servers know that a copy has not got its disk. */
+export const EMPTY_DISK_MESSAGE = "Starting with an empty disk";
+
 /** The type of the event with which a node stops a task whose allocation fills its disk. */
 export const EVICTION_EVENT = "Disk Resources Exceeded";
 

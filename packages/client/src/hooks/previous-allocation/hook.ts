@@ -4,6 +4,7 @@ import {
   type AssignedDisk,
   type AssignedWait,
   diskReceivedMessage,
+  EMPTY_DISK_MESSAGE,
   findGroup,
   isExclusiveRun,
   isIngressAllocation,
@@ -92,7 +93,7 @@ async function ensureDisk(node: PortableContext, context: AllocationContext): Pr
   if (reason === undefined || isFirst || context.signal.aborted) return;
   if (!keepsFiles(context.allocation.Job, context.group)) return;
   node.logger.warn("cannot take over a disk", { allocation: context.allocation.ID, reason });
-  context.emit(events.diskMigration(`Starting with an empty disk: ${reason}`));
+  context.emit(events.diskMigration(`${EMPTY_DISK_MESSAGE}: ${reason}`));
 }
 
 /** A group that the job no longer has may have been renamed. */
@@ -126,9 +127,11 @@ async function inheritDisk(
   const oldest = predecessors.at(-1);
   if (oldest === undefined || context.localAllocation(oldest)) return reason;
   const { DiskNodeName: name } = context.allocation as AssignedDisk;
+  // A later one on that node takes the disk over before it starts.
+  const others = predecessors.length > 1 ? ", or in that of a later allocation" : "";
   return (
     `${reason}. ${name ? `The node ${name}` : "Its node"} keeps the files in ${oldest}/alloc/data of its ` +
-    `alloc_dir. Copy them from there: see "steppe node status"`
+    `alloc_dir${others}. Copy them from there: see "steppe node status"`
   );
 }
 

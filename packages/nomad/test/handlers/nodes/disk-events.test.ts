@@ -121,3 +121,33 @@ test("a copy that is replaced while its node is down is a problem at once", asyn
   server.place(job(), next, NODE, { PreviousAllocation: lost });
   expect(problems()).toMatchObject([{ Summary: expect.stringContaining("replaced without its sticky disk") }]);
 });
+
+/** The allocations that the problems name, for a node that has gone down at this time. */
+const strandedAt = (server: TestServer, StatusUpdatedAt: number): string[] =>
+  stickyDiskProblems(server.state, { ...server.state.get("nodes", NODE), Status: "down", StatusUpdatedAt }, 0).map(
+    ({ Subject }) => Subject.split("/")[1],
+  );
+const STARTED = { web: { State: "dead", StartedAt: "2026-01-01T00:00:00Z" } };
+
+test.each([
+  ["has the disk of one that has", STARTED, true],
+  ["follows none that has", {}, false],
+])("a lost copy that has not started, and %s", async (_name, TaskStates, isProblem) => {
+  const { server, job, next } = await endedAllocation();
+  const [first, lost] = [uuid("d"), uuid("e")];
+  server.place(job(), first, NODE, { ClientStatus: "complete", TaskStates });
+  server.place(job(), lost, NODE, { ClientStatus: "lost", PreviousAllocation: first });
+  server.place(job(), next, NODE, { PreviousAllocation: lost });
+  expect(strandedAt(server, 0)).toEqual(isProblem ? [lost.slice(0, 8)] : []);
+});
+
+test("a copy that had ended before its node went down is a problem if its successor starts empty since", async () => {
+  const { server, job, old, next, report } = await endedAllocation();
+  const ended = uuid("d");
+  server.place(job(), ended, NODE, { ClientStatus: "complete", TaskStates: STARTED, PreviousAllocation: old });
+  server.place(job(), next, NODE, { PreviousAllocation: ended });
+  expect(strandedAt(server, 100)).toEqual([]);
+  const event = { Type: "Disk Migration", Message: "Starting with an empty disk: no node", Time: 150e9 };
+  await report(next, "running", { t: { State: "running", Events: [event] } });
+  expect([strandedAt(server, 100), strandedAt(server, 200)]).toEqual([[ended.slice(0, 8)], []]);
+});
