@@ -150,6 +150,20 @@ describe("a release with canaries that has no deployment yet", () => {
     expect(cluster.releases()).toBe("aaa");
   });
 
+  test("is not promoted by a count of 0", () => {
+    const cluster = waiting();
+    expect(cluster.scale(0).earlierVersion).toBe(0);
+    cluster.scale(2);
+    expect(cluster.releases()).toBe("aa");
+  });
+
+  test("leaves the old version the count that was set during its wait", () => {
+    const cluster = waiting();
+    cluster.scale(3);
+    cluster.stopAndStart();
+    expect(cluster.releases()).toBe("aaa");
+  });
+
   test("goes on waiting after a new count", () => {
     expect(waiting().scale(3).earlierVersion).toBeUndefined();
   });

@@ -76,8 +76,8 @@ const CORRECTIONS = {
    * The stopped job's description names the groups that keep another version.
    */
   holdUnproven: { since: 9, commands: ["jobScale", "jobDeregister"] },
-  /** A stop does not promote a service's version that has no deployment yet, and whose canaries are still to come. */
-  awaitCanaries: { since: 9, commands: ["jobDeregister"] },
+  /** A stop or a count of 0 does not promote a service's version whose canaries are still to come. */
+  awaitCanaries: { since: 9, commands: ["jobScale", "jobDeregister"] },
   /** A node that goes down keeps the registrations of services with a volume. The leader deletes those later. */
   keepVolumeServices: { since: 9, commands: ["nodeStatusUpdate"] },
 } as const satisfies Record<string, CorrectionRow>;

@@ -72,7 +72,8 @@ export const scalingHandlers = {
     if (uncounted.length > 0) throw errors.invalidJob({ text: formatErrors(uncounted) });
     const changes = input.Count !== null;
     const evaluation = changes && needsEvaluation(job) ? jobEvaluation(context, job, EvalTrigger.jobScaling) : null;
-    const isWaiting = deploymentOf(context.state, job)?.Status === "pending";
+    const status = deploymentOf(context.state, job)?.Status;
+    const waiting = status === undefined ? "has not begun" : status === "pending" && "waits for another region";
     const timeNs = nowNs(context.clock);
     const { Message, Error, Meta, Count } = input;
     const { index, result } = await context.propose("jobScale", {
@@ -93,7 +94,7 @@ export const scalingHandlers = {
       Warnings:
         result.earlierVersion === undefined
           ? ""
-          : `The deployment of version ${job.Version} ${isWaiting ? "waits for another region" : "has failed"}, so the job returns to version ${result.earlierVersion} with the new count${result.exceptions ?? ""}. To try the ${isWaiting ? "new" : "failed"} version again, run its job file.`,
+          : `The deployment of version ${job.Version} ${waiting || "has failed"}, so the job returns to version ${result.earlierVersion} with the new count${result.exceptions ?? ""}. To try the ${waiting ? "new" : "failed"} version again, run its job file.`,
       ...readMeta(index),
     };
     return { data, index };

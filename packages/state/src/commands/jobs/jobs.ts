@@ -194,7 +194,12 @@ export const jobDeregister = command<JobDeregisterPayload, JobWriteResult>({
     if (purge) deleteJob(txn, existing, "purge");
     else if (txn.uses("asVersion")) {
       // The source is carried over, because `job start` reads it from the current version.
-      const { job, submission, earlierVersion, exceptions = "" } = runningSpecification(txn, existing);
+      const {
+        job,
+        submission,
+        earlierVersion,
+        exceptions = "",
+      } = runningSpecification(txn, existing, { endsCopies: true });
       const stopped = stoppedJob(job, txn.index, submitTimeNs);
       if (earlierVersion !== undefined)
         stopped.StatusDescription = `version ${existing.Version} did not pass its deployment, so a start runs version ${earlierVersion}${exceptions}`;

@@ -60,7 +60,7 @@ export const jobScale = command<JobScalePayload, JobScaleResult>({
       const active = txn.byIndex("deployments", "byJob", key).filter(deploymentActive);
       // A rollout that merely waits for its turn is not given up, or an autoscaler would end most of them.
       if (active.some((one) => !(actsAlone && isHeldUpByRegion(one)))) throw errors.scalingBlocked();
-      const running = runningSpecification(txn, job);
+      const running = runningSpecification(txn, job, { endsCopies: count === 0 });
       ({ earlierVersion, exceptions } = running);
       if (!findGroup(running.job, name)) throw errors.rejectedGroup({ group: name });
       // The handler has checked the limits of the current version.

@@ -48,15 +48,21 @@ export interface RunningSpecification {
  * A stop or a new count makes a version of the job, which is rolled out like any other. If it copied a version whose
  * deployment has failed, is paused or is not proven yet, it would roll that out although nobody has asked for it. So
  * a group whose old copies still run is taken from their version. A group with storage that has only the new version
- * keeps it, because its data may no longer suit the old program.
+ * keeps it, because its data may no longer suit the old program. `endsCopies`: a group will start afresh afterwards.
  */
-export function runningSpecification(txn: Txn, current: Job): RunningSpecification {
+export function runningSpecification(
+  txn: Txn,
+  current: Job,
+  { endsCopies }: { endsCopies: boolean },
+): RunningSpecification {
   const submissionOf = ({ Namespace, ID, Version }: Job) =>
     txn.get("jobSubmissions", versionKey(Namespace, ID, Version));
   const unchanged = { job: current, submission: submissionOf(current) };
   // The database no longer accepts the password of the old copies.
   if (current.ComposeRelease?.IsPasswordChange && txn.uses("holdUnproven")) return unchanged;
   const earlier = txn.uses("keepApproved") ? versionsStillRunning(txn, current) : new Map<string, Job>();
+  const waiting = endsCopies && txn.uses("awaitCanaries") ? servicesBeforeCanaries(txn, current) : [];
+  for (const [name, version] of approvedVersionsOf(txn, current, waiting)) earlier.set(name, version);
   const newest = [...earlier.values()].sort((a, b) => a.Version - b.Version).at(-1);
   if (!newest) return unchanged;
   const isCorrected = txn.uses("holdUnproven");
@@ -65,7 +71,7 @@ export function runningSpecification(txn: Txn, current: Job): RunningSpecificati
     for (const { Name } of current.TaskGroups)
       if (!earlier.has(Name) && runsAlike(current, newest, Name)) earlier.set(Name, newest);
   const versions = groupsOf(txn, current, earlier);
-  const TaskGroups = [...versions.keys()];
+  const TaskGroups = [...versions.keys()].map((group) => withCountOf(waiting, group));
   // The settings of the job as a whole stay those of the current version if one of its groups runs with them.
   const base = earlier.size === TaskGroups.length ? newest : current;
   const combined = withOwnMeta({ ...base, TaskGroups, Stop: false }, [...versions.values()]);
@@ -218,24 +224,37 @@ function knownGroups(txn: Txn, job: Job): (group: TaskGroup) => boolean {
     [stable, approvedVersion(txn, job, Name)].some((version) => version && runsAlike(job, version, Name, { Count: 0 }));
 }
 
-/**
- * The groups whose canaries are still to come. A system job has no deployment while all its nodes are away, and a
- * service has none before its evaluation or while it waits for a dependency.
- */
+/** A system job has no deployment while all its nodes are away. Its canaries are still to come. */
 function versionsBeforeCanaries(txn: Txn, job: Job): Map<string, Job> {
+  const isWaiting = job.Type === JobType.system && !job.Stable && groupsWithCopies(txn, job).size === 0;
+  return approvedVersionsOf(txn, job, isWaiting ? job.TaskGroups.filter(hasCanaries) : []);
+}
+
+/** The changed groups of a service that has no deployment yet: before its evaluation, or while a dependency is unmet. */
+function servicesBeforeCanaries(txn: Txn, job: Job): TaskGroup[] {
+  const groups = job.Type === JobType.service && !job.Stop && !job.Stable ? job.TaskGroups.filter(hasCanaries) : [];
+  if (groups.length === 0 || deploymentOf(txn, job)) return [];
+  const [begun, isKnown] = [groupsWithCopies(txn, job), knownGroups(txn, job)];
+  return groups.filter((group) => !begun.has(group.Name) && !isKnown(group));
+}
+
+const hasCanaries = ({ Count, Update }: TaskGroup): boolean =>
+  Count > 0 && (Update?.Canary ?? 0) > 0 && (Update?.MaxParallel ?? 0) > 0;
+
+function approvedVersionsOf(txn: Txn, job: Job, groups: readonly TaskGroup[]): Map<string, Job> {
   const versions = new Map<string, Job>();
-  if (job.Stable) return versions;
-  const begun = groupsWithCopies(txn, job);
-  let waiting: readonly TaskGroup[] = job.Type === JobType.system && begun.size === 0 ? job.TaskGroups : [];
-  if (job.Type === JobType.service && txn.uses("awaitCanaries")) {
-    const isKnown = knownGroups(txn, job);
-    waiting = job.TaskGroups.filter((group) => group.Update?.Canary && !begun.has(group.Name) && !isKnown(group));
-  }
-  for (const { Name, Count, Update } of waiting) {
-    const approved = Count > 0 && Update?.Canary && Update.MaxParallel > 0 && approvedVersion(txn, job, Name);
+  for (const { Name } of groups) {
+    const approved = approvedVersion(txn, job, Name);
     if (approved) versions.set(Name, approved);
   }
   return versions;
+}
+
+/** The count of a version that waits has taken effect already, so the earlier version keeps it, within its limits. */
+function withCountOf(waiting: readonly TaskGroup[], group: TaskGroup): TaskGroup {
+  const wanted = waiting.find(({ Name }) => Name === group.Name)?.Count ?? group.Count;
+  if (wanted === group.Count) return group;
+  return { ...group, Count: Math.min(Math.max(wanted, group.Scaling?.Min ?? 0), group.Scaling?.Max ?? Infinity) };
 }
 
 /** Whether a version of a group without storage lacks its promotion, or has had no healthy copy. */
