@@ -9,9 +9,14 @@ const ATTEMPTS = 3;
 
 /**
  * Whether a machine's kernel responds to a TCP connection. It accepts one while the listening program is paused, and
- * refuses one while that program restarts. Both count as a response.
+ * refuses one while that program restarts. Both count as a response, unless it `mustAccept`.
  */
-export function probeMachine(host: string, port: number, timeoutMs: number): Promise<boolean> {
+export function probeMachine(
+  host: string,
+  port: number,
+  timeoutMs: number,
+  { mustAccept = false } = {},
+): Promise<boolean> {
   return new Promise((resolve) => {
     const sockets: net.Socket[] = [];
     const finish = (responds: boolean): void => {
@@ -21,7 +26,7 @@ export function probeMachine(host: string, port: number, timeoutMs: number): Pro
     };
     const attempt = (): void => {
       const socket = net.connect({ host, port }, () => finish(true)).unref();
-      socket.on("error", ({ code = "" }: NodeJS.ErrnoException) => finish(!UNREACHABLE.includes(code)));
+      socket.on("error", ({ code = "" }: NodeJS.ErrnoException) => finish(!mustAccept && !UNREACHABLE.includes(code)));
       if (sockets.push(socket) === ATTEMPTS) retries.clear();
     };
     const retries = systemClock.every(timeoutMs / ATTEMPTS, attempt, BACKGROUND);

@@ -12,4 +12,5 @@ test("a machine responds whether its port is open or closed", async () => {
   expect(await probeMachine("127.0.0.1", port, 60_000)).toBe(true);
   await once(server.close(), "close");
   expect(await probeMachine("127.0.0.1", port, 60_000)).toBe(true);
+  expect(await probeMachine("127.0.0.1", port, 60_000, { mustAccept: true })).toBe(false);
 });

@@ -55,7 +55,7 @@ export interface ServerConfig {
 export interface LeaderLoopControls {
   /** Resets a node's heartbeat deadline. Returns the heartbeat TTL in milliseconds. */
   heartbeat(nodeID: string): number;
-  /** Whether the node's machine accepts or refuses a connection, with or without an agent. */
+  /** Whether the node's machine responds at its private or its public address, with or without an agent. */
   machineResponds(node: Node): Promise<boolean>;
   /** Runs a write that may bring a node back, while no plan gives up the node's allocations. */
   returnNode<T>(nodeID: string, write: () => Promise<T>): Promise<T>;

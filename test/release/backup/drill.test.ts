@@ -127,8 +127,14 @@ unlessMissing(missingForMachines ?? missingForImages ?? missingPrograms("restic"
   test("one command brings it back after the loss of the database's machine, which then returns", async () => {
     await type("steppe backup now shop");
     await type("systemctl stop steppe", "server-2");
+    const restore = () => type("steppe backup restore shop -node server-3 -old-node-is-off");
+    // The servers still take the node for ready.
+    await expect(restore()).rejects.toThrow("still responds");
     await until(async () => /server-2.*disconnected/.test(await type("steppe node status").catch(notYet)));
-    await expect(type("steppe backup restore shop -node server-3 -old-node-is-off")).rejects.toThrow("still responds");
+    await expect(restore()).rejects.toThrow("still responds");
+    const card = `$(ip -o address show to ${cluster.addresses(cluster.machine("server-2")).private} | cut -d' ' -f2)`;
+    await type(`ip link set ${card} down`, "server-2");
+    await expect(restore()).rejects.toThrow("still responds");
     await cluster.machine("server-2").powerOff();
     await expect(type("steppe backup restore shop -node server-3")).rejects.toThrow(
       /The backup is \d+ \w+ old.*-old-node-is-off/s,

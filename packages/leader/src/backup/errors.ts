@@ -10,7 +10,7 @@ export const errors = defineErrors({
   machineResponds: {
     message:
       "the machine of node {node} still responds, so its tasks may still accept writes, and its data is newer " +
-      "than any backup. Start its agent, which loses nothing. To restore anyway, switch that machine off. " +
+      "than any backup. Start its agent or repair its network, which loses nothing. To restore anyway, switch that machine off. " +
       "If it has been set up anew, add -old-node-is-off -force",
     status: 409,
   },

@@ -35,6 +35,8 @@ const PARTITION_WAIT_MAX_MS = 300_000;
 export interface MachineProbe {
   /** False if the machine's kernel neither accepts nor refuses a connection in time. Never rejects. */
   responds(node: Node, timeoutMs: number): Promise<boolean>;
+  /** Whether its public address accepts HTTPS, as it can while its private network is down. Never rejects. */
+  acceptsCallers?(node: Node, timeoutMs: number): Promise<boolean>;
   /** When gossip last heard from a server on that machine, on the monotonic clock. Undefined if it has none. */
   serverSeenMs(node: Node): number | undefined;
   /** Whether the machine's server is no member any more. A recovery without it has declared the machine lost. */
@@ -222,9 +224,12 @@ export class Heartbeats implements LeaderLoop {
     this.#deadlines.set(nodeID, Math.min(probeAtMs, downAtMs, silentAtMs > nowMs ? silentAtMs : Infinity) - nowMs);
   }
 
-  /** False if this leader cannot probe machines. */
+  /** Whether a silent node's machine responds at any address. False if this leader cannot probe machines. */
   async machineResponds(node: Node): Promise<boolean> {
-    return (await this.#options.machines?.responds(node, PROBE_TIMEOUT_MS)) ?? false;
+    const { machines } = this.#options;
+    if (!machines) return false;
+    const probes = [machines.responds(node, PROBE_TIMEOUT_MS), machines.acceptsCallers?.(node, PROBE_TIMEOUT_MS)];
+    return (await Promise.all(probes)).includes(true);
   }
 
   /** Makes the node's row agree with its timeline. A heartbeat can replace the timeline during each write. */
