@@ -82,6 +82,14 @@ describe.each(["job stop web", "job scale web 0", `alloc stop ${OLD_ID}`])("%s",
   });
 });
 
+test("alloc stop is unfinished while the replacement waits for the node with its disk", async () => {
+  const queued = { "/v1/evaluation/e": () => ({ ...EVALUATION, QueuedAllocations: { g: 1 } }) };
+  expect(await run(`alloc stop ${OLD_ID}`, { ...copyThatBecomes(surplus("complete")), ...queued })).toEqual({
+    code: 2,
+    text: expect.stringContaining("is not placed yet"),
+  });
+});
+
 test.each(["lost", "unknown"])(
   "job scale is not failed by a copy that was stopped earlier, and is %s",
   async (status) => {

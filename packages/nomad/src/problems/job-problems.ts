@@ -393,7 +393,10 @@ function causeOf(view: ReadView, evidence: Evidence): Cause | undefined {
   const evaluations = view.byIndex("evaluations", "byJob", jobKey(job.Namespace, job.ID));
   // A job that waits for another one is as well as that job.
   const blocked = evaluations.filter(({ Status }) => Status === EvalStatus.blocked);
-  if (blocked.some(({ AwaitedJobs }) => !AwaitedJobs?.length)) return { Summary: "cannot be placed" };
+  // A copy that waits for the node with its sticky disk has a delayed evaluation in place of a blocked one.
+  const isDelayed = evaluations.some(({ Status, WaitUntil }) => Status === EvalStatus.pending && WaitUntil);
+  const awaitsNode = blocked.length === 0 && isDelayed && groupsDown(job, [], current).length > 0;
+  if (awaitsNode || blocked.some(({ AwaitedJobs }) => !AwaitedJobs?.length)) return { Summary: "cannot be placed" };
   if (isCrashing) return { Summary: "has crashed in the last ten minutes", isFading: true };
   const isIncomplete = health.State === JobHealthState.pending || health.State === JobHealthState.degraded;
   const changedNs = current.reduce((last, { ModifyTime }) => Math.max(last, ModifyTime), job.SubmitTime ?? 0);

@@ -9,6 +9,7 @@ import {
   type Node,
   NodeEligibility,
   type TaskGroup,
+  terminalStatus,
   unusableEngines,
 } from "@steppe/structs";
 
@@ -24,10 +25,23 @@ export const DISK_WAIT_MS = 30_000;
 /**
  * The node for which a replacement waits, because elsewhere it would start without its sticky disk. That cannot be
  * undone, so it waits longer than other work. The job is evaluated when the node's status changes or the wait ends.
+ * A copy that `isMoved`, as by `alloc stop`, waits only for a failed engine.
  */
-export function awaitedDiskNode(run: EvaluationRun, group: TaskGroup, previous: Allocation): Node | undefined {
+export function awaitedDiskNode(
+  run: EvaluationRun,
+  group: TaskGroup,
+  previous: Allocation,
+  { isMoved }: { isMoved: boolean },
+): Node | undefined {
   const node = diskNodeOf(run.view, group, previous);
-  if (!node || isSilentNode(node) || awaitsEngine(node, group, previous)) return node;
+  if (!node) return undefined;
+  if (awaitsEngine(node, group, previous) || (isSilentNode(node) && !isMoved)) {
+    // A job with neither an allocation nor an evaluation would count as dead.
+    if (isMoved || terminalStatus(previous))
+      evaluateAt(run, (Math.round(run.context.nowMs / DISK_WAIT_MS) + 1) * DISK_WAIT_MS);
+    return node;
+  }
+  if (isMoved) return undefined;
   const endMs = waitEndMs(node, group, previous, run.context.nowMs);
   if (endMs === undefined) return undefined;
   evaluateAt(run, endMs);

@@ -70,8 +70,9 @@ function* placeOne(
   const group = job === newest ? newestGroup : run.groupIn(job, newestGroup);
   const index = Math.max(nameIndex({ Name: placement.name }), 0);
   const name = group.Name === newestGroup.Name ? placement.name : allocationName(job, group.Name, index);
-  const diskNode = previous && cause !== "migrate" ? awaitedDiskNode(run, group, previous) : undefined;
+  const diskNode = previous && awaitedDiskNode(run, group, previous, { isMoved: cause === "migrate" });
   if (diskNode) {
+    if (cause === "migrate") run.builder.stop({ alloc: previous, reason: StopReason.migrating });
     run.awaitedDiskNodes.set(group.Name, diskNode);
     return queue(run, group);
   }

@@ -1,6 +1,8 @@
 import { afterEach, expect, test } from "@jest/globals";
+import { runToCompletion } from "@steppe/shared";
 import { ENGINE_WAIT_EVENT, FAILED_SOCKETS_ATTRIBUTE } from "@steppe/structs";
 
+import { JobProblems } from "../../../src/problems/job-problems.js";
 import { engineProblems } from "../../../src/problems/machine-problems.js";
 import { addWorker } from "../scheduling.js";
 import { A, B, BeatingCluster, jobOf, pinnedTo } from "./beating-cluster.js";
@@ -82,6 +84,7 @@ test.each([
   ["a release", () => release(STICKY)],
   ["a reschedule", (alloc) => cluster.report(alloc, "failed")],
   ["a stop and a start", () => cluster.server.ask("DELETE", "/v1/job/j").then(() => release(STICKY))],
+  ["alloc stop", ({ ID }) => cluster.server.ask("PUT", `/v1/allocation/${ID}/stop`)],
 ])("%s waits for the engine of the node that has the sticky disk", async (_, act) => {
   const alloc = await failUnder("service", STICKY);
   await setEngine(B, true);
@@ -92,6 +95,23 @@ test.each([
   await setEngine(A, true);
   await cluster.pass(2);
   expect(cluster.live("j")).toMatchObject([{ NodeID: A, PreviousAllocation: alloc.ID }]);
+});
+
+test("a service that is started again, and waits for that engine, is pending and a problem", async () => {
+  const alloc = await failUnder("service", STICKY);
+  await setEngine(B, true);
+  await cluster.server.ask("DELETE", "/v1/job/j");
+  await cluster.pass(1);
+  await cluster.report(alloc, "complete", { TaskStates: { t: { State: "dead", StartedAt: "2026-01-01T00:00:00Z" } } });
+  await release(STICKY);
+  await cluster.pass(100);
+  expect((await cluster.server.get("/v1/job/j")).json).toMatchObject({ Status: "pending" });
+  const problems = () => runToCompletion(new JobProblems().find(cluster.server.state, cluster.clock.nowMs(), 0));
+  expect(problems()).toMatchObject([{ Severity: "critical", Summary: expect.stringContaining("cannot be placed") }]);
+  await setEngine(A, true);
+  await cluster.pass(2);
+  expect(cluster.live("j")).toMatchObject([{ NodeID: A }]);
+  expect(problems()).toEqual([]);
 });
 
 test.each([
