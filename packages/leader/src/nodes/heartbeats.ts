@@ -228,8 +228,8 @@ export class Heartbeats implements LeaderLoop {
   async machineResponds(node: Node): Promise<boolean> {
     const { machines } = this.#options;
     if (!machines) return false;
-    const probes = [machines.responds(node, PROBE_TIMEOUT_MS), machines.acceptsCallers?.(node, PROBE_TIMEOUT_MS)];
-    return (await Promise.all(probes)).includes(true);
+    const acceptsCallers = machines.acceptsCallers?.(node, PROBE_TIMEOUT_MS);
+    return (await machines.responds(node, PROBE_TIMEOUT_MS)) || (await acceptsCallers) === true;
   }
 
   /** Makes the node's row agree with its timeline. A heartbeat can replace the timeline during each write. */

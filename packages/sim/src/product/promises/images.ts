@@ -8,8 +8,8 @@ import type { Entry } from "./entry.js";
 const RULE = "a version that can run has its image";
 
 const imagesOf = ({ TaskGroups }: Job): string[] =>
-  TaskGroups.flatMap(({ Tasks }) => Tasks.map(({ Config }) => String(Config?.["image"] ?? ""))).filter((image) =>
-    image.startsWith("steppe.invalid/"),
+  TaskGroups.flatMap(({ Tasks }) => Tasks.map(({ Config }) => Config?.["image"])).filter(
+    (image): image is string => typeof image === "string" && image.startsWith("steppe.invalid/"),
   );
 
 const isNamedBy = (job: Job, image: StoredImage): boolean =>

@@ -230,7 +230,7 @@ function versionsBeforeCanaries(txn: Txn, job: Job): Map<string, Job> {
   return approvedVersionsOf(txn, job, isWaiting ? job.TaskGroups.filter(hasCanaries) : []);
 }
 
-/** The changed groups of a service that has no deployment yet: before its evaluation, or while a dependency is unmet. */
+/** The changed groups of a service without a deployment: before its evaluation, or while a dependency is unmet. */
 function servicesBeforeCanaries(txn: Txn, job: Job): TaskGroup[] {
   const groups = job.Type === JobType.service && !job.Stop && !job.Stable ? job.TaskGroups.filter(hasCanaries) : [];
   if (groups.length === 0 || deploymentOf(txn, job)) return [];
