@@ -1,6 +1,6 @@
 // Which states of a job's health need a person. A start, a release, a restart and a move pass through bad states too.
 import { type Finding, schedulesBehind } from "@steppe/leader";
-import { isAbandonedBy, isFullyRunning } from "@steppe/scheduler";
+import { isAbandonedBy, isFullyRunning, presentGroup } from "@steppe/scheduler";
 import { namespaceFlag, NS_PER_MS } from "@steppe/shared";
 import { type Change, jobKey, type ReadView, rememberedRuns } from "@steppe/state";
 import {
@@ -21,6 +21,7 @@ import {
   JobHealthState,
   JobStatus,
   JobType,
+  keepsDisk,
   lastFailure,
   needsEvaluation,
   nextPeriodicLaunch,
@@ -28,6 +29,7 @@ import {
   PROJECT_META,
   reportedHealth,
   RunStatus,
+  type TaskGroup,
   waitsForEngine,
   wasReverted,
 } from "@steppe/structs";
@@ -395,7 +397,9 @@ function causeOf(view: ReadView, evidence: Evidence): Cause | undefined {
   const blocked = evaluations.filter(({ Status }) => Status === EvalStatus.blocked);
   // A copy that waits for the node with its sticky disk has a delayed evaluation in place of a blocked one.
   const isDelayed = evaluations.some(({ Status, WaitUntil }) => Status === EvalStatus.pending && WaitUntil);
-  const awaitsNode = blocked.length === 0 && isDelayed && groupsDown(job, [], current).length > 0;
+  const lacksCopy = (group: TaskGroup): boolean =>
+    group.Count > 0 && keepsDisk(group) && current.every((alloc) => presentGroup(alloc) !== group.Name);
+  const awaitsNode = blocked.length === 0 && isDelayed && job.TaskGroups.some(lacksCopy);
   if (awaitsNode || blocked.some(({ AwaitedJobs }) => !AwaitedJobs?.length)) return { Summary: "cannot be placed" };
   if (isCrashing) return { Summary: "has crashed in the last ten minutes", isFading: true };
   const isIncomplete = health.State === JobHealthState.pending || health.State === JobHealthState.degraded;
