@@ -109,6 +109,7 @@ test.each([
   ["was collected while its node was away", undefined],
   ["was lost", { ClientStatus: "lost" }],
   ["has a successor on another node", { NextAllocation: "elsewhere" }],
+  ["has started on another node after its stop", { DiskStranded: true }],
 ])("the disk of a copy that %s stays until a person deletes it", async (_, fields) => {
   const { server, client, start, directory, collectorRan, row, file } = await leaveDisk(fields ?? "remove");
   server.remove(row.ID);

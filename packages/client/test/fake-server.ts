@@ -164,6 +164,7 @@ export class FakeServer {
               AllocModifyIndex: row.AllocModifyIndex,
               DesiredStatus: row.DesiredStatus,
               DiskReleased: (row as AssignedDisk).DiskReleased,
+              DiskStranded: (row as AssignedDisk).DiskStranded,
             },
       );
       response.end(JSON.stringify(rows));

@@ -36,6 +36,8 @@ const SAVE_RETRY_MS = 5_000;
 const COLLECT_RETRY_MS = 2_000;
 /** How many allocations are started before yielding to the event loop. */
 const STARTS_PER_SLICE = 25;
+/** The fields of an assignment that can change without a new version of its allocation. */
+const ADDED_FIELDS = ["DiskReleased", "DiskStranded", "ConfinedFrom", "AwaitedAllocation", "NamespaceIndex"] as const;
 
 /** All allocations of this node. Reconciles them with the servers' assignments, and garbage-collects terminal ones. */
 export class AllocationSet {
@@ -140,7 +142,7 @@ export class AllocationSet {
         else if (isExclusiveRun(assignment) && hasStarted(assignment)) this.#refuseRepetition(assignment);
         else created.push(assignment);
       }
-      for (const field of ["DiskReleased", "ConfinedFrom", "AwaitedAllocation", "NamespaceIndex"] as const)
+      for (const field of ADDED_FIELDS)
         if (runner && (runner.allocation as AssignmentAdditions)[field] !== assignment[field])
           this.#amend(runner, { [field]: assignment[field] });
       if (runner) this.#syncStatus(runner, assignment);

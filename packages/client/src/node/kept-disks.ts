@@ -44,7 +44,8 @@ export async function hasKeptDisk(runner: AllocationRunner, nowMs: number): Prom
 /** Whether a copy was lost or moved without its disk. Nobody has chosen that, so only a person deletes the files. */
 async function isStranded({ allocation, directory }: AllocationRunner): Promise<boolean> {
   const { ClientStatus, NextAllocation, DesiredTransition, Job } = allocation;
-  const hasLeft = ClientStatus === AllocClientStatus.lost || NextAllocation || DesiredTransition?.Migrate;
+  const hasSuccessor = NextAllocation || (allocation as AssignedDisk).DiskStranded;
+  const hasLeft = ClientStatus === AllocClientStatus.lost || hasSuccessor || DesiredTransition?.Migrate;
   if (!hasLeft || Job.Type.endsWith("batch") || isTrialCanary(allocation)) return false;
   // A successor on this node has taken `alloc/data`, and left only the files of tasks that it no longer has.
   return await directory.hasDisk([]);

@@ -24,6 +24,8 @@ export const KEPT_DISK_ENDINGS = {
 export interface AssignedDisk {
   /** The files are not needed any more: the job was purged, or a successor on another node runs with a copy. */
   readonly DiskReleased?: true | undefined;
+  /** The copy has started again on another node, without the files. */
+  readonly DiskStranded?: true | undefined;
   /** The name of the node on which the predecessor has left its disk. */
   readonly DiskNodeName?: string | undefined;
 }

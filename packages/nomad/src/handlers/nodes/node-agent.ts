@@ -144,7 +144,7 @@ export const nodeAgentHandlers = {
       if (!isAssigned(alloc)) return [];
       const row = alloc.AllocModifyIndex > seenIndex ? full(alloc) : assignmentStub(alloc);
       const disk = assignedDisk(view, alloc);
-      if (disk?.DiskReleased) index = Math.max(index, releaseIndex(view, alloc));
+      if (disk?.DiskReleased ?? disk?.DiskStranded) index = Math.max(index, releaseIndex(view, alloc));
       const confinement = assignedConfinement(view, alloc, config.settings.cluster_network_range);
       const awaited = wait.awaitedID === undefined ? undefined : { AwaitedAllocation: wait.awaitedID };
       const namespace = assignedNamespace(view, alloc);

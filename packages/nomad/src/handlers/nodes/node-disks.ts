@@ -8,6 +8,7 @@ import {
   DISK_ATTRIBUTES,
   diskReceivedMessage,
   findGroup,
+  hasStarted,
   keepsDisk,
   type Node,
   NodeStatus,
@@ -49,15 +50,17 @@ export function hasStickyDisk(alloc: Allocation): boolean {
 /** What the allocation's node cannot know about its sticky disk. */
 export function assignedDisk(view: ReadView, alloc: Allocation): AssignedDisk | undefined {
   if (!hasStickyDisk(alloc)) return undefined;
-  if (serverTerminal(alloc) || clientTerminal(alloc))
-    return isPurged(view, alloc) || hasMigrated(view, alloc) ? { DiskReleased: true } : undefined;
+  if (serverTerminal(alloc) || clientTerminal(alloc)) {
+    if (isPurged(view, alloc) || hasMigrated(view, alloc)) return { DiskReleased: true };
+    return hasStartedElsewhere(view, alloc) ? { DiskStranded: true } : undefined;
+  }
   const previous = view.get("allocations", predecessorsOf(alloc).at(-1) ?? "");
   return previous && { DiskNodeName: previous.NodeName };
 }
 
 /**
- * The index of the change that has released the allocation's disk, or a later one. It wakes the node's blocking query,
- * because the node never learns of a release once the servers have collected the allocation.
+ * The index of the change that has released or stranded the allocation's disk, or a later one. It wakes the node's
+ * blocking query, because the node never learns of that once the servers have collected the allocation.
  */
 export function releaseIndex(view: ReadView, alloc: Allocation): number {
   if (!isPurged(view, alloc)) return view.get("allocations", alloc.NextAllocation ?? "")?.ModifyIndex ?? 0;
@@ -74,4 +77,10 @@ function hasMigrated(view: ReadView, { ID, NextAllocation }: Allocation): boolea
   const states = Object.values(view.get("allocations", NextAllocation ?? "")?.TaskStates ?? {});
   const message = diskReceivedMessage(ID);
   return states.some((state) => state?.StartedAt && state.Events?.some((event) => event.Message === message));
+}
+
+/** The node has no row with the successor of a copy that had stopped before. That successor may have been collected. */
+function hasStartedElsewhere(view: ReadView, { NodeID, NextAllocation }: Allocation): boolean {
+  const next = NextAllocation ? view.get("allocations", NextAllocation) : undefined;
+  return next ? next.NodeID !== NodeID && hasStarted(next) : Boolean(NextAllocation);
 }

@@ -100,6 +100,19 @@ test("a successor learns where the disk is, and releases it by starting with a c
   expect(await assignment(old)).toMatchObject({ DiskReleased: true });
 });
 
+test("a node learns that a copy which it has stopped earlier has started elsewhere without its disk", async () => {
+  const { server, job, old, next, assignment, index } = await endedAllocation();
+  const other = uuid("e");
+  await server.addNode(other);
+  server.place(job(), next, other, { PreviousAllocation: old });
+  expect(await assignment(old)).not.toHaveProperty("DiskStranded");
+  const before = await index();
+  const Allocs = [{ ID: next, ClientStatus: "running" }];
+  await server.ask("PUT", `/v1/node/${other}/allocations`, { Allocs }, secretOf(other));
+  expect(await index()).toBeGreaterThan(before);
+  expect(await assignment(old)).toMatchObject({ DiskStranded: true });
+});
+
 test.each([
   ["until you delete them", ["Allocation 1234 was replaced without its sticky disk, whose only copy is on n1"]],
   ["until 2027-01-04", ["Allocation 1234 has left a sticky disk, which n1 deletes on 2027-01-04"]],
