@@ -23,7 +23,7 @@ export {
 export { advancePush } from "./images/push.js";
 export { requireOtherCopies } from "./images/server-removal.js";
 export type { BackupStorage, Repository } from "./backup.js";
-export { callNode, withClusterID } from "./cluster/node-calls.js";
+export { callNode, instanceAt, withClusterID } from "./cluster/node-calls.js";
 export { serverStatistics } from "./cluster/statistics.js";
 export {
   importErrors,

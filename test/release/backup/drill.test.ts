@@ -131,6 +131,10 @@ unlessMissing(missingForMachines ?? missingForImages ?? missingPrograms("restic"
     // The servers still take the node for ready.
     await expect(restore()).rejects.toThrow("still responds");
     await until(async () => /server-2.*disconnected/.test(await type("steppe node status").catch(notYet)));
+    const allocations = JSON.parse(await type("steppe operator api /v1/job/shop/allocations"));
+    expect(
+      allocations.find(({ TaskGroup, ClientStatus }) => TaskGroup === "db" && ClientStatus !== "complete"),
+    ).toMatchObject({ DesiredStatus: "run" });
     await expect(restore()).rejects.toThrow("still responds");
     const card = `$(ip -o address show to ${cluster.addresses(cluster.machine("server-2")).private} | cut -d' ' -f2)`;
     await type(`ip link set ${card} down`, "server-2");

@@ -1,6 +1,5 @@
 // The steps that fill new volumes, and take the old ones from their users.
-import { registryLoginOf } from "@steppe/server-context";
-import type { ServerContext } from "@steppe/server-context";
+import { instanceAt, registryLoginOf, type ServerContext } from "@steppe/server-context";
 import { groupBy } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
 import {
@@ -116,8 +115,25 @@ async function checkOldMachines({ context, row: { Operation } }: StepRun): Promi
     await checkMachinesAreOff(context, sourcesOf(context.state, Operation));
 }
 
-export async function stopUsers(run: StepRun): Promise<StepResult> {
+/**
+ * A node is still ready for some seconds after its agent has stopped. A stop that it cannot carry out would only take
+ * its database out of the catalog. Returns the obstacle, if there is one.
+ */
+async function findAbsentAgent(run: StepRun): Promise<Error | undefined> {
+  const { context, row } = run;
+  const running = usersOf(run).filter((alloc) => !serverTerminal(alloc));
+  // These are chosen before the probe, so a node that becomes silent meanwhile does not count as off.
+  const ids = [...new Set(running.map(({ NodeID }) => NodeID))].filter(
+    (id) => !(row.Operation.Request?.OldNodeIsOff && isNodeSilent(context.state, id)),
+  );
   await checkOldMachines(run);
+  for (const node of ids.flatMap((id) => context.state.get("nodes", id) ?? []))
+    if ((await instanceAt(context, node)) === undefined) return errors.nodeSilent({ node: node.Name });
+  return undefined;
+}
+
+export async function stopUsers(run: StepRun): Promise<StepResult> {
+  await waitUntilClear(run, WAIT_MS, () => findAbsentAgent(run));
   const longestMs = usersOf(run).reduce(
     (longest, { Job, TaskGroup }) => Math.max(longest, stopTimeMs(findGroup(Job, TaskGroup))),
     0,

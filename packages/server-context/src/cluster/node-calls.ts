@@ -1,3 +1,4 @@
+import { NODE_INSTANCE_PATH } from "@steppe/api";
 import { clusterOf } from "@steppe/peers";
 import { bodyText, makeRequest, Query, withChanges, withoutParameters } from "@steppe/pipeline";
 import { pause } from "@steppe/shared";
@@ -7,6 +8,8 @@ import type { Node } from "@steppe/structs";
 import type { NodeAgents, ServerContext } from "../server-context.js";
 
 const RESPONSE_BYTES_MAX = 8 * 1024 * 1024;
+/** Shorter than the timeout of a node's registration, which waits for it. */
+const PROBE_TIMEOUT_MS = 3000;
 
 interface NodeCall {
   readonly url: string;
@@ -31,6 +34,24 @@ export async function callNode(
   const timeout = async (): Promise<undefined> =>
     void (await pause(clock, timeoutMs, signal ? AbortSignal.any([signal, over.signal]) : over.signal));
   return await Promise.race([exchange(), timeout()]).finally(() => over.abort());
+}
+
+/** The process that answers with the node's secret at the node's address. */
+export async function instanceAt(
+  { nodeAgents }: Pick<ServerContext, "nodeAgents">,
+  node: Node,
+): Promise<string | undefined> {
+  const request = makeRequest(
+    { url: NODE_INSTANCE_PATH, headers: {} },
+    { signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) },
+  );
+  try {
+    const response = await nodeAgents.serve(node, request);
+    const text = await bodyText(response, 1024);
+    return response.status === 200 ? (JSON.parse(text) as string) : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 /**

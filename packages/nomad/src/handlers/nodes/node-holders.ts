@@ -1,8 +1,7 @@
 // One process at a time holds a node's ID. A copy of the data directory has the ID and the secret too, so a
 // registration by another process is either a restart, a move to another machine, or a clone.
-import { locationOfInstance, NODE_INSTANCE_ATTRIBUTE, NODE_INSTANCE_PATH } from "@steppe/api";
-import { bodyText, makeRequest } from "@steppe/pipeline";
-import type { ServerContext } from "@steppe/server-context";
+import { locationOfInstance, NODE_INSTANCE_ATTRIBUTE } from "@steppe/api";
+import { instanceAt, type ServerContext } from "@steppe/server-context";
 import { defineErrors } from "@steppe/shared";
 import { isUnreachableNode, type Node, NodeStatus } from "@steppe/structs";
 
@@ -17,8 +16,6 @@ const errors = defineErrors({
   },
 });
 
-/** Shorter than the timeout of the registration. */
-const PROBE_TIMEOUT_MS = 3000;
 /** A refused agent reports itself three times in this time. */
 const REFUSAL_SHOWN_MS = 60_000;
 
@@ -66,21 +63,6 @@ export async function checkHolder(context: ServerContext, holder: Node, claimant
   if (answering === claimed) return;
   if (answering === undefined && (!claim.WasRegistered || !hasSentHeartbeat(context, holder))) return;
   await refuseDuplicate(context, holder, claimant);
-}
-
-/** The process that answers with the node's secret at the node's address. */
-async function instanceAt({ nodeAgents }: ServerContext, node: Node): Promise<string | undefined> {
-  const request = makeRequest(
-    { url: NODE_INSTANCE_PATH, headers: {} },
-    { signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) },
-  );
-  try {
-    const response = await nodeAgents.serve(node, request);
-    const text = await bodyText(response, 1024);
-    return response.status === 200 ? (JSON.parse(text) as string) : undefined;
-  } catch {
-    return undefined;
-  }
 }
 
 /** Whether the holder has sent a heartbeat since the first of these calls. @throws 503 while one may still come */
