@@ -35,7 +35,10 @@ export function stickyDiskProblems(view: ReadView, node: Node, nowMs: number): F
   const reported = kept.flatMap((key) => {
     const [id, value = ""] = [key.slice(keptPrefix.length), node.Attributes[key]];
     const Detail = `the files stay in ${value}`;
-    if (value.endsWith(KEPT_DISK_ENDINGS.stranded)) return problem(id, stranded, Detail);
+    const alloc = view.get("allocations", id);
+    // A replacement that has no node yet may still take the files over.
+    const awaitsReplacement = alloc !== undefined && !alloc.NextAllocation;
+    if (value.endsWith(KEPT_DISK_ENDINGS.stranded)) return awaitsReplacement ? [] : problem(id, stranded, Detail);
     const day = /\d{4}-\d\d-\d\d$/.exec(value)?.[0];
     if (day === undefined || Date.parse(day) - nowMs > NOTICE_MS) return [];
     return problem(id, `has left a sticky disk, which ${node.Name} deletes on ${day}`, Detail);

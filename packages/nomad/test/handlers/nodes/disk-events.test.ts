@@ -124,6 +124,15 @@ test.each([
   expect(found.map(({ Summary }) => Summary)).toEqual(expected);
 });
 
+test("a disk that its node keeps for a moved copy is a problem only once that has a replacement", async () => {
+  const { server, job, old, next } = await endedAllocation();
+  const Attributes = { [`unique.storage.kept.${old}`]: "/a until you delete them" };
+  const problems = () => stickyDiskProblems(server.state, { ...server.state.get("nodes", NODE), Attributes }, 0);
+  expect(problems()).toEqual([]);
+  server.place(job(), next, NODE, { PreviousAllocation: old });
+  expect(problems()).toHaveLength(1);
+});
+
 test("a copy that is replaced while its node is down is a problem at once", async () => {
   const { server, job, next } = await endedAllocation();
   const lost = uuid("d");
