@@ -2,6 +2,7 @@
 import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
+import { connect } from "node:net";
 import { join } from "node:path";
 
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
@@ -143,6 +144,24 @@ test("goes on for a proxy whose next agents recall it, and exit before they have
     list([address]);
     await routedTo(`${address}:80`);
   }
+});
+
+test("goes on if the next agent dies between the recall and the start of its own standby", async () => {
+  await (await openDataDirectory(join(root, "data"))).close();
+  (await startAgent({ lockFile: lockFileOf(join(root, "data")) })).close();
+  await routedTo("233.252.0.1:80");
+  const recall = async () => (await connect(join(root, "socket")).toArray()).join("");
+  for (const address of ["233.252.0.2", "233.252.0.3"]) {
+    const data = await openDataDirectory(join(root, "data"));
+    expect(await recall()).toContain('"name":"proxy"');
+    list([address]);
+    expect(await recall()).toContain('"name":"proxy"');
+    expect(fileOf("routes/shop.test")).not.toBe(`${address}:80`);
+    await data.close();
+    await routedTo(`${address}:80`);
+  }
+  (await startAgent()).order("proxy", undefined);
+  await noProcess();
 });
 
 test("gives up an earlier agent's orders that the next one does not repeat", async () => {

@@ -34,11 +34,16 @@ export class KeptState<T> {
     return this.#saved?.state;
   }
 
+  /** False once an agent has removed or replaced the socket. */
+  get hasSocket(): boolean {
+    return this.#saved?.socket === identityOf(this.#socketFile);
+  }
+
   /** As `takeOverSocket`, but exits if an agent has removed or replaced the killed process's socket meanwhile. */
   async listen(server: Server, onHeartbeat: (hasSocket: boolean) => void, intervalMs: number): Promise<void> {
     // A kill of the agent's whole service must not reach the keeper.
     await leaveService(process.ppid);
-    if (this.#saved && this.#saved.socket !== identityOf(this.#socketFile)) process.exit();
+    if (this.#saved && !this.hasSocket) process.exit();
     await takeOverSocket(server, this.#socketFile, onHeartbeat, intervalMs);
     this.#write({ socket: identityOf(this.#socketFile), state: this.value });
   }

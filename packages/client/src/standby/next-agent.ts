@@ -22,7 +22,7 @@ function accepts(address: NonNullable<Access["listener"]>): Promise<boolean> {
 }
 
 /** Taking the lock would keep an agent from starting. The device is left out, because Btrfs lists another one. */
-async function mayBeLocked(file: string): Promise<boolean> {
+export async function mayBeLocked(file: string): Promise<boolean> {
   try {
     const [{ ino }, locks] = [await stat(file, { bigint: true }), await readFile("/proc/locks", "utf8")];
     return locks.includes(`:${ino} `);

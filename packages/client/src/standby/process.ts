@@ -7,27 +7,31 @@
 import { createServer, type Socket } from "node:net";
 
 import { leaveService } from "@steppe/linux";
-import { systemClock } from "@steppe/shared";
+import { sleep, systemClock } from "@steppe/shared";
 import { disableDebugger, readMessages } from "@steppe/sidecar";
 
 import { KeptState } from "../name-server/kept-state.js";
 import type { Followers } from "./followers.js";
-import { BEGUN, MESSAGE_CHARACTERS_MAX, type Update } from "./messages.js";
+import { BEGUN, type Handover, MESSAGE_CHARACTERS_MAX, type Update } from "./messages.js";
+import { mayBeLocked } from "./next-agent.js";
 
 /** The agent recalls its standby after a shorter stall, so the two never write at once. */
 const SILENCE_MS = 3000;
 const SOCKET_CHECK_MS = 10_000;
+const SUCCESSOR_CHECK_MS = 200;
 
 const [, , socketFile = ""] = process.argv;
 const known = new KeptState<Update>(socketFile);
 let followers: Promise<Followers> | undefined;
-let isHandingOver = false;
+/** Set from a recall until the work goes on. Resolves when nothing more is written. */
+let handover: Promise<Handover | undefined> | undefined;
+let awaitsSuccessor = false;
 
 const exit = (): never => process.exit();
 
 function begin(): void {
   const { access, orders } = known.value ?? {};
-  if (followers || isHandingOver) return;
+  if (followers || handover) return;
   if (!access || !orders?.length) return exit();
   process.stdout.write(BEGUN);
   // Most standbys never need this code. The bundle contains it, so an upgrade cannot take it away.
@@ -38,10 +42,28 @@ function begin(): void {
 
 /** An agent connects before it writes any route itself. The connection ends when this process has stopped writing. */
 async function handOver(agent: Socket): Promise<void> {
-  isHandingOver = true;
-  agent.on("error", exit);
-  const handover = await (await followers)?.stop();
-  agent.end(handover ? `${JSON.stringify({ ...handover, orders: known.value?.orders })}\n` : "", exit);
+  const closed = new Promise((resolve) => agent.on("error", () => undefined).on("close", resolve));
+  const done = await (handover ??= Promise.resolve(followers).then((begun) => begun?.stop()));
+  const { access, orders } = known.value ?? {};
+  agent.end(done ? `${JSON.stringify({ ...done, orders })}\n` : "").resume();
+  await closed;
+  // This process's own agent has only hung, and kills it in any case.
+  if (!done || !access || !process.stdin.closed) return exit();
+  if (!awaitsSuccessor) await awaitSuccessor(access.lockFile);
+}
+
+/** The next agent removes the socket as it starts its own standby. If it dies before that, the work goes on here. */
+async function awaitSuccessor(lockFile: string): Promise<never> {
+  awaitsSuccessor = true;
+  while (known.hasSocket) {
+    await sleep(systemClock, SUCCESSOR_CHECK_MS);
+    const recall = handover;
+    await recall;
+    if (!recall || (await mayBeLocked(lockFile)) || !known.hasSocket) continue;
+    followers = handover = undefined;
+    begin();
+  }
+  return exit();
 }
 
 process.title = "steppe-standby";

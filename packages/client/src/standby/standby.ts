@@ -1,4 +1,5 @@
-import { mkdir, rm } from "node:fs/promises";
+import { rmSync } from "node:fs";
+import { mkdir } from "node:fs/promises";
 import { connect, type Socket } from "node:net";
 import * as path from "node:path";
 
@@ -119,18 +120,18 @@ export class Standby {
   async #takeOver(child?: DetachedProcess): Promise<void> {
     const { socketFile, clock, logger } = this.#options;
     if (!child) this.#prefix = await keeperPrefix();
+    await mkdir(path.dirname(socketFile), { recursive: true, mode: 0o700 }).catch(() => undefined);
     const received = await requestHandover(socketFile, clock);
     if (!child) this.#inherit(received?.orders ?? []);
     this.#inheritedUntilMs = clock.monotonicMs() + INHERITED_MS;
     // A child that sends no handover may have written routes, and died.
     const handover = received ? { entries: received.entries, failure: received.failure } : child && {};
     killKept(child);
-    // A standby that has not responded, or is being started again, exits when it misses its socket.
-    await rm(socketFile, { force: true }).catch(() => undefined);
-    await mkdir(path.dirname(socketFile), { recursive: true, mode: 0o700 }).catch(() => undefined);
     if (received?.failure) logger.warn("the standby could not update the node's routes", { reason: received.failure });
     else if (received) logger.info("the agent takes the node's routes over from its standby");
     for (const listener of this.#listeners) if (handover) listener(handover);
+    // The earlier standby exits when it misses its socket, so the next one starts in the same step.
+    removeSocket(socketFile);
     this.#mayStart = true;
     this.#look();
   }
@@ -218,6 +219,14 @@ export class Standby {
     const changed = (["access", "orders"] as const).filter((field) => now[field] !== this.#sent[field]);
     this.#child.stdin.write(`{${changed.map((field) => `"${field}":${now[field]}`).join()}}\n`);
     this.#sent = { ...now, atMs };
+  }
+}
+
+function removeSocket(file: string): void {
+  try {
+    rmSync(file, { force: true });
+  } catch {
+    // The next standby then fails to listen, which is reported.
   }
 }
 
