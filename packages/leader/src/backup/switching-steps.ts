@@ -37,12 +37,17 @@ export function isNodeSilent(view: ReadView, id: string): boolean {
   return !node || isUnresponsiveNode(node);
 }
 
+/** Whether the team has declared the old node off, and it is silent. */
+const countsAsOff = ({ context, row }: StepRun, nodeID: string): boolean =>
+  row.Operation.Request?.OldNodeIsOff === true && isNodeSilent(context.state, nodeID);
+
 /** The allocations that may have the old volumes. Those on a node that is off count until the scheduler stops them. */
-function usersOf({ context: { state }, row: { Operation } }: StepRun): Allocation[] {
-  const isOff = ({ NodeID }: Allocation): boolean =>
-    Operation.Request?.OldNodeIsOff === true && isNodeSilent(state, NodeID);
-  const all = new Set(sourcesOf(state, Operation).flatMap((volume) => allocationsOfVolume(state, volume)));
-  return [...all].filter((alloc) => !clientTerminal(alloc) && !(isOff(alloc) && serverTerminal(alloc)));
+function usersOf(run: StepRun): Allocation[] {
+  const { state } = run.context;
+  const all = new Set(sourcesOf(state, run.row.Operation).flatMap((volume) => allocationsOfVolume(state, volume)));
+  return [...all].filter(
+    (alloc) => !clientTerminal(alloc) && !(countsAsOff(run, alloc.NodeID) && serverTerminal(alloc)),
+  );
 }
 
 /**
@@ -120,12 +125,10 @@ async function checkOldMachines({ context, row: { Operation } }: StepRun): Promi
  * its database out of the catalog. Returns the obstacle, if there is one.
  */
 async function findAbsentAgent(run: StepRun): Promise<Error | undefined> {
-  const { context, row } = run;
+  const { context } = run;
   const running = usersOf(run).filter((alloc) => !serverTerminal(alloc));
   // These are chosen before the probe, so a node that becomes silent meanwhile does not count as off.
-  const ids = [...new Set(running.map(({ NodeID }) => NodeID))].filter(
-    (id) => !(row.Operation.Request?.OldNodeIsOff && isNodeSilent(context.state, id)),
-  );
+  const ids = [...new Set(running.map(({ NodeID }) => NodeID))].filter((id) => !countsAsOff(run, id));
   await checkOldMachines(run);
   for (const node of ids.flatMap((id) => context.state.get("nodes", id) ?? []))
     if ((await instanceAt(context, node)) === undefined) return errors.nodeSilent({ node: node.Name });

@@ -15,7 +15,7 @@ import {
 
 import type { EvaluationRun } from "../evaluation-run.js";
 import { survivesDisconnect } from "./disconnection.js";
-import { evaluateAt } from "./follow-ups.js";
+import { evaluateAt, evaluateInNextPeriod } from "./follow-ups.js";
 import { lastStarted } from "./predecessors.js";
 import { isDue } from "./reschedule.js";
 
@@ -37,8 +37,7 @@ export function awaitedDiskNode(
   if (!node) return undefined;
   if (awaitsEngine(node, group, previous) || (isSilentNode(node) && !isMoved)) {
     // A job with neither an allocation nor an evaluation would count as dead.
-    if (isMoved || terminalStatus(previous))
-      evaluateAt(run, (Math.round(run.context.nowMs / DISK_WAIT_MS) + 1) * DISK_WAIT_MS);
+    if (isMoved || terminalStatus(previous)) evaluateInNextPeriod(run, DISK_WAIT_MS);
     return node;
   }
   if (isMoved) return undefined;

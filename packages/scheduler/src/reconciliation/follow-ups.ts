@@ -36,8 +36,12 @@ export function evaluateAgain(run: EvaluationRun, placesNow: boolean): void {
   const placedMs = run.allocs.reduce((last, { CreateTime }) => Math.max(last, CreateTime / NS_PER_MS), 0);
   const delayMs = Math.min(Math.max(placesNow ? 0 : (nowMs - placedMs) / 2, POLL_MS.least), POLL_MS.most);
   // With multiples of a power of two, the evaluations of one period all plan the same one.
-  const periodMs = 2 ** Math.floor(Math.log2(delayMs));
-  evaluateAt(run, (Math.round(nowMs / periodMs) + 1) * periodMs);
+  evaluateInNextPeriod(run, 2 ** Math.floor(Math.log2(delayMs)));
+}
+
+/** Has the job evaluated at a multiple of `periodMs`, between half a period and one and a half from now. */
+export function evaluateInNextPeriod(run: EvaluationRun, periodMs: number): void {
+  evaluateAt(run, (Math.round(run.context.nowMs / periodMs) + 1) * periodMs);
 }
 
 /** A timer whose nodes have returned would keep a finished job `pending` until it is due. */

@@ -253,7 +253,8 @@ export async function stopAllocation(invocation: Invocation): Promise<number> {
   const placement = judgePlacement(evaluation);
   if (placement.code === EXIT.failed) return report(invocation, placement);
   const stop = await awaitStop(invocation, jobOf(alloc), ({ ID }) => ID === alloc.ID);
-  if (stop !== DONE || placement !== DONE) return report(invocation, stop === DONE ? placement : stop);
+  if (stop !== DONE) return report(invocation, stop);
+  if (placement !== DONE) return report(invocation, placement);
   // No placement has failed if the replacement waits for the node with its sticky disk.
   const isQueued = (evaluation.QueuedAllocations?.[alloc.TaskGroup] ?? 0) > 0;
   const why = `See why with ${commandFor("why", jobOf(alloc))}`;

@@ -79,7 +79,7 @@ function hasMigrated(view: ReadView, { ID, NextAllocation }: Allocation): boolea
   return states.some((state) => state?.StartedAt && state.Events?.some((event) => event.Message === message));
 }
 
-/** The node has no row with the successor of a copy that had stopped before. That successor may have been collected. */
+/** A node is not sent `NextAllocation` of a copy that had stopped earlier. A collected successor counts as started. */
 function hasStartedElsewhere(view: ReadView, { NodeID, NextAllocation }: Allocation): boolean {
   const next = NextAllocation ? view.get("allocations", NextAllocation) : undefined;
   return next ? next.NodeID !== NodeID && hasStarted(next) : Boolean(NextAllocation);
