@@ -82,11 +82,16 @@ describe.each(["job stop web", "job scale web 0", `alloc stop ${OLD_ID}`])("%s",
   });
 });
 
-test("alloc stop is unfinished while the replacement waits for the node with its disk", async () => {
-  const queued = { "/v1/evaluation/e": () => ({ ...EVALUATION, QueuedAllocations: { g: 1 } }) };
-  expect(await run(`alloc stop ${OLD_ID}`, { ...copyThatBecomes(surplus("complete")), ...queued })).toEqual({
-    code: 2,
-    text: expect.stringContaining("is not placed yet"),
+describe("while a copy waits for the node with its sticky disk", () => {
+  const AwaitedDisks = [{ TaskGroup: "g", NodeID: NODE_ID, Reason: "waits for node node-1 with its sticky disk" }];
+  const evaluation = { ...EVALUATION, TriggeredBy: "job-register", AwaitedDisks };
+  const waiting = { "/v1/evaluation/e": () => evaluation, "/v1/evaluations": () => [evaluation] };
+
+  test.each([`alloc stop ${OLD_ID}`, "eval status -monitor e"])("%s is unfinished, and says why", async (command) => {
+    const { code, text } = await run(command, { ...copyThatBecomes(surplus("complete")), ...waiting });
+    expect(text).toContain('A copy of Task Group "g" waits for node node-1 with its sticky disk');
+    expect(text).toContain('Not all of job "web" is placed yet');
+    expect(code).toBe(2);
   });
 });
 

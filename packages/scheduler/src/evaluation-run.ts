@@ -4,6 +4,7 @@ import {
   type Allocation,
   allocationAmounts,
   type AllocMetric,
+  type AwaitedDisk,
   type AwaitedJob,
   type Evaluation,
   EvalStatus,
@@ -15,6 +16,7 @@ import {
 } from "@steppe/structs";
 import { SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
 import { unmetDependencies } from "./reconciliation/dependencies.js";
+import { describeDiskWait } from "./reconciliation/disk-wait.js";
 import { keptVersions } from "./reconciliation/kept-versions.js";
 import { earlierAllocations } from "./reconciliation/predecessors.js";
 import { findRegrouping, type Regrouping } from "./reconciliation/regrouping.js";
@@ -322,6 +324,7 @@ export class EvaluationRun {
       PreviousEval: evaluation.PreviousEval,
       PlanAnnotations: this.builder.plan.annotations,
       QuotaLimitReached: this.#quotaReached || undefined,
+      AwaitedDisks: this.#awaitedDisks(),
       AnnotatePlan: evaluation.AnnotatePlan,
       QueuedAllocations: this.queued,
       SnapshotIndex: this.view.index,
@@ -330,6 +333,15 @@ export class EvaluationRun {
       CreateTime: evaluation.CreateTime,
       ModifyTime: timestampNs(this.context.nowMs),
     };
+  }
+
+  #awaitedDisks(): AwaitedDisk[] | undefined {
+    if (this.awaitedDiskNodes.size === 0) return undefined;
+    return [...this.awaitedDiskNodes].map(([TaskGroup, node]) => ({
+      TaskGroup,
+      NodeID: node.ID,
+      Reason: describeDiskWait(node, { namesNode: true }),
+    }));
   }
 
   #blockedInfo(awaitedJobs: readonly AwaitedJob[]): BlockedInfo {

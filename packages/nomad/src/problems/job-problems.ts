@@ -1,6 +1,6 @@
 // Which states of a job's health need a person. A start, a release, a restart and a move pass through bad states too.
 import { type Finding, schedulesBehind } from "@steppe/leader";
-import { isAbandonedBy, isFullyRunning, presentGroup } from "@steppe/scheduler";
+import { isAbandonedBy, isFullyRunning } from "@steppe/scheduler";
 import { namespaceFlag, NS_PER_MS } from "@steppe/shared";
 import { type Change, jobKey, type ReadView, rememberedRuns } from "@steppe/state";
 import {
@@ -21,7 +21,6 @@ import {
   JobHealthState,
   JobStatus,
   JobType,
-  keepsDisk,
   lastFailure,
   needsEvaluation,
   nextPeriodicLaunch,
@@ -29,13 +28,13 @@ import {
   PROJECT_META,
   reportedHealth,
   RunStatus,
-  type TaskGroup,
   waitsForEngine,
   wasReverted,
 } from "@steppe/structs";
 
 import { allocationProblems, currentAllocations } from "../handlers/allocations/allocation-problems.js";
 import { crashingUntil } from "../handlers/allocations/crash.js";
+import { awaitedDisksOf } from "../handlers/jobs/awaited-disks.js";
 import { allRun, hasStoppedCrashing } from "../handlers/jobs/job-health.js";
 import { ownDeployments } from "../handlers/jobs/job-reads.js";
 import { healthIn, problemFacts } from "../handlers/jobs/job-statuses.js";
@@ -395,12 +394,8 @@ function causeOf(view: ReadView, evidence: Evidence): Cause | undefined {
   const evaluations = view.byIndex("evaluations", "byJob", jobKey(job.Namespace, job.ID));
   // A job that waits for another one is as well as that job.
   const blocked = evaluations.filter(({ Status }) => Status === EvalStatus.blocked);
-  // A copy that waits for the node with its sticky disk has a delayed evaluation in place of a blocked one.
-  const isDelayed = evaluations.some(({ Status, WaitUntil }) => Status === EvalStatus.pending && WaitUntil);
-  const lacksCopy = (group: TaskGroup): boolean =>
-    group.Count > 0 && keepsDisk(group) && current.every((alloc) => presentGroup(alloc) !== group.Name);
-  const awaitsNode = blocked.length === 0 && isDelayed && job.TaskGroups.some(lacksCopy);
-  if (awaitsNode || blocked.some(({ AwaitedJobs }) => !AwaitedJobs?.length)) return { Summary: "cannot be placed" };
+  if (awaitedDisksOf(view, job).length > 0 || blocked.some(({ AwaitedJobs }) => !AwaitedJobs?.length))
+    return { Summary: "cannot be placed" };
   if (isCrashing) return { Summary: "has crashed in the last ten minutes", isFading: true };
   const isIncomplete = health.State === JobHealthState.pending || health.State === JobHealthState.degraded;
   const changedNs = current.reduce((last, { ModifyTime }) => Math.max(last, ModifyTime), job.SubmitTime ?? 0);

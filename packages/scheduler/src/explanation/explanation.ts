@@ -12,7 +12,6 @@ import {
   type Evaluation,
   isParameterized,
   isPeriodic,
-  isUnresponsiveNode,
   type Job,
   JobStatus,
   JobType,
@@ -22,7 +21,7 @@ import {
   terminalStatus,
 } from "@steppe/structs";
 import { DisruptionBudget } from "../availability.js";
-import { DISK_WAIT_MS } from "../reconciliation/disk-wait.js";
+import { describeDiskWait } from "../reconciliation/disk-wait.js";
 import { type SchedulerContext, SchedulerCache } from "../context.js";
 import { EvaluationRun } from "../evaluation-run.js";
 import { isFullyRunning } from "../pending-tasks.js";
@@ -316,14 +315,10 @@ function endedDependencyNotes(view: ReadView, groups: readonly GroupExplanation[
     .map(({ ID }) => `job ${ID} has ended without meeting the condition: correct it, and run it again`);
 }
 
-function diskNotes({ awaitedDiskNodes }: EvaluationRun, namesNodes: boolean): string[] {
-  return [...awaitedDiskNodes].map(([group, node]) => {
-    const name = namesNodes ? `node ${node.Name}` : "a node";
-    const end = isUnresponsiveNode(node)
-      ? `that has been down for ${DISK_WAIT_MS / 1000} seconds`
-      : "its container engine responds. To start elsewhere with an empty disk, make that node ineligible";
-    return `group ${group}: a copy waits for ${name} with its sticky disk, until ${end}`;
-  });
+function diskNotes({ awaitedDiskNodes }: EvaluationRun, namesNode: boolean): string[] {
+  return [...awaitedDiskNodes].map(
+    ([group, node]) => `group ${group}: a copy ${describeDiskWait(node, { namesNode })}`,
+  );
 }
 
 /** Notes on groups whose drain or update waits for unavailable copies, other than a deployment's newest. */

@@ -4,6 +4,7 @@ import {
   disconnectPolicy,
   isSilentNode,
   isUnreachableNode,
+  isUnresponsiveNode,
   keepsDisk,
   keepsFiles,
   type Node,
@@ -45,6 +46,14 @@ export function awaitedDiskNode(
   if (endMs === undefined) return undefined;
   evaluateAt(run, endMs);
   return node;
+}
+
+/** The rest of a sentence about a copy for which `awaitedDiskNode` has returned this node. */
+export function describeDiskWait(node: Node, { namesNode }: { namesNode: boolean }): string {
+  const end = isUnresponsiveNode(node)
+    ? `that has been down for ${DISK_WAIT_MS / 1000} seconds`
+    : "its container engine responds. To start elsewhere with an empty disk, make that node ineligible";
+  return `waits for ${namesNode ? `node ${node.Name}` : "a node"} with its sticky disk, until ${end}`;
 }
 
 /** Whether the allocation gets no replacement yet, because the node that has its sticky disk has gone down. */

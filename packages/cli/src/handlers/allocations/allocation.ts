@@ -11,7 +11,7 @@ import { targetId } from "../../objects/target.js";
 import { byId, jobOf } from "../../request.js";
 import { allocationsOfLastRun } from "../jobs/last-run.js";
 import { awaitStop } from "../../waiting/jobs.js";
-import { commandFor, DONE, EXIT, report, unfinished } from "../../waiting/verdict.js";
+import { DONE, EXIT, report } from "../../waiting/verdict.js";
 import { judgePlacement, monitorEvaluation } from "../deployments/monitor.js";
 import type { Usage } from "./allocation-statistics.js";
 
@@ -253,12 +253,7 @@ export async function stopAllocation(invocation: Invocation): Promise<number> {
   const placement = judgePlacement(evaluation);
   if (placement.code === EXIT.failed) return report(invocation, placement);
   const stop = await awaitStop(invocation, jobOf(alloc), ({ ID }) => ID === alloc.ID);
-  if (stop !== DONE) return report(invocation, stop);
-  if (placement !== DONE) return report(invocation, placement);
-  // No placement has failed if the replacement waits for the node with its sticky disk.
-  const isQueued = (evaluation.QueuedAllocations?.[alloc.TaskGroup] ?? 0) > 0;
-  const why = `See why with ${commandFor("why", jobOf(alloc))}`;
-  return report(invocation, isQueued ? unfinished(`The replacement of ${alloc.Name} is not placed yet`, why) : DONE);
+  return report(invocation, stop === DONE ? placement : stop);
 }
 
 export async function showChecks(invocation: Invocation): Promise<number> {

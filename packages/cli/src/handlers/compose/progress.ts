@@ -5,7 +5,7 @@ import type { AllocListStub, Evaluation } from "@steppe/structs";
 import { nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { printLastOutput } from "../../waiting/verdict.js";
-import { failureLines, waitLines } from "../deployments/monitor.js";
+import { diskWaitLines, failureLines, waitLines } from "../deployments/monitor.js";
 import { stoppedEngineLines } from "../deployments/stopped-engines.js";
 
 const SHOWN_EVENTS = /^(Driver|Driver Failure|Setup Failure|Template|Terminated|Alloc Unhealthy)$/;
@@ -69,6 +69,7 @@ export class Progress {
   async #showObstacles(evaluation: Evaluation, groups: readonly string[]): Promise<void> {
     const { AwaitedJobs, FailedTGAllocs } = evaluation;
     for (const line of waitLines(AwaitedJobs).map((text) => text.replace(/: .*/, ""))) this.#show(line, line);
+    for (const line of diskWaitLines(evaluation)) this.#show(line, line);
     for (const [group, metric] of Object.entries(FailedTGAllocs ?? {})) {
       const [key, text] = [`${group} room`, `${group}: no node yet. ${failureLines(metric).join(". ")}`];
       if (!groups.includes(group) || this.#shown.get(key) === text) continue;

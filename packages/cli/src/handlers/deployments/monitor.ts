@@ -66,7 +66,7 @@ export async function monitorEvaluation(
     if (evaluation.BlockedEval)
       out.line(`    Evaluation "${idText(evaluation.BlockedEval, verbose)}" waits for capacity to place the rest`);
   }
-  for (const line of waitLines(evaluation.AwaitedJobs)) out.line(`    ${line}`);
+  for (const line of [...waitLines(evaluation.AwaitedJobs), ...diskWaitLines(evaluation)]) out.line(`    ${line}`);
   return { evaluation, placed: placed.filter(({ CreateIndex }) => CreateIndex >= evaluation.CreateIndex).length };
 }
 
@@ -77,7 +77,8 @@ export function judgePlacement(evaluation: Evaluation): Verdict {
   if (evaluation.Status !== "complete")
     return failed(`The evaluation has not succeeded: ${evaluation.StatusDescription || evaluation.Status}`, why);
   if (isHeldBack(evaluation)) return unfinished(`Job "${job.ID}" is held back by depends_on`, why);
-  return lacksRoom(evaluation) ? unfinished(`Not all of job "${job.ID}" is placed yet`, why) : DONE;
+  const isIncomplete = lacksRoom(evaluation) || Boolean(evaluation.AwaitedDisks?.length);
+  return isIncomplete ? unfinished(`Not all of job "${job.ID}" is placed yet`, why) : DONE;
 }
 
 export const lacksRoom = ({ FailedTGAllocs }: Evaluation): boolean => Object.keys(FailedTGAllocs ?? {}).length > 0;
@@ -97,7 +98,7 @@ export async function monitorRelease(
   const placement = judgePlacement(evaluation);
   // A deployment waits for room. It would wait without end for a reserved port, or for a job that nobody runs.
   const isHopeless = isHeldBack(evaluation) || Object.values(evaluation.FailedTGAllocs ?? {}).some(needsReservedPort);
-  if (placement.code === EXIT.failed || isHopeless || (placement !== DONE && !evaluation.DeploymentID))
+  if (placement.code === EXIT.failed || isHopeless || (lacksRoom(evaluation) && !evaluation.DeploymentID))
     return report(invocation, placement);
   if (evaluation.DeploymentID) {
     const verdict = await monitorDeployment(invocation, evaluation.DeploymentID, copies?.checksPorts, endsEarly);
@@ -105,7 +106,7 @@ export async function monitorRelease(
   }
   const job = jobOf(evaluation);
   if (copies === undefined)
-    return evaluation.DeploymentID ? report(invocation, await awaitOldCopies(invocation, job)) : EXIT.done;
+    return report(invocation, evaluation.DeploymentID ? await awaitOldCopies(invocation, job) : placement);
   const release = { ...copies, job, index: evaluation.CreateIndex };
   if (!evaluation.Type.endsWith("batch")) {
     const verdict = await awaitCopies(invocation, { ...release, needsTrial: placed > 0 && !evaluation.DeploymentID });
@@ -117,7 +118,10 @@ export async function monitorRelease(
   const earlier = placed > 0 ? undefined : await readThroughOutage(invocation, () => api.find("getJob", byId(job)));
   if (earlier?.Status === "dead" && !earlier.Stop && earlier.TaskGroups.some(({ Count }) => Count > 0))
     return report(invocation, await readThroughOutage(invocation, () => judgeRun(invocation, earlier)));
-  return copies.checksPorts ? report(invocation, await awaitCopies(invocation, release)) : EXIT.done;
+  return report(
+    invocation,
+    copies.checksPorts && placement === DONE ? await awaitCopies(invocation, release) : placement,
+  );
 }
 
 /** Whether every node that suits the group reserves one of its ports. */
@@ -139,6 +143,9 @@ export function waitLines(awaited: readonly AwaitedJob[] | null | undefined): st
     return `Task Group "${TaskGroup}" waits for job "${JobID}"${group} to be ${Condition}: ${Reason}`;
   });
 }
+
+export const diskWaitLines = ({ AwaitedDisks }: Evaluation): string[] =>
+  (AwaitedDisks ?? []).map(({ TaskGroup, Reason }) => `A copy of Task Group "${TaskGroup}" ${Reason}`);
 
 export function failureLines(metric: AllocMetric): string[] {
   const lines: string[] = [];

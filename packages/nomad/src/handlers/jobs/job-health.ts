@@ -3,6 +3,7 @@ import { NS_PER_MS } from "@steppe/shared";
 import {
   type Allocation,
   type AllocationProblem,
+  type AwaitedDisk,
   clientTerminal,
   deploymentActive,
   DeploymentStatus,
@@ -41,6 +42,7 @@ import { crashingUntil, UNTIL_CHANGED_NS } from "../allocations/crash.js";
 /** The inputs from which a job's health is computed. */
 export interface JobFacts extends ProblemFacts {
   readonly evaluations: readonly Evaluation[];
+  readonly awaitedDisks?: readonly AwaitedDisk[];
   readonly approvedCountOf?: (groupName: string) => number | undefined;
   /** Says that the group's volumes are on a node that is down or removed, if they are. */
   readonly strandedVolumesOf?: (groupName: string) => string | undefined;
@@ -254,8 +256,10 @@ function describeProblems([first]: readonly AllocationProblem[]): string | undef
   return first && `${first.AllocName}: ${first.Message}`;
 }
 
-/** The reason why the newest blocked evaluation could not place its allocations. */
-function blocked({ evaluations, strandedVolumesOf }: JobFacts): Obstacle | undefined {
+/** The reason why the scheduler has not placed all allocations. */
+function blocked({ evaluations, awaitedDisks, strandedVolumesOf }: JobFacts): Obstacle | undefined {
+  const disk = awaitedDisks?.[0];
+  if (disk) return { kind: "placement", text: `a copy of group ${disk.TaskGroup} ${disk.Reason}` };
   let newest: Evaluation | undefined;
   for (const evaluation of evaluations)
     if (evaluation.Status === EvalStatus.blocked && evaluation.CreateIndex >= (newest?.CreateIndex ?? 0))

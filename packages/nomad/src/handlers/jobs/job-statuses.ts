@@ -28,6 +28,7 @@ import {
 import type { ProblemFacts } from "../allocations/allocation-problems.js";
 import type { Handlers } from "../nomad-context.js";
 import { nextTokenHeader } from "../pages.js";
+import { awaitedDisksOf } from "./awaited-disks.js";
 import { healthOf, type JobFacts } from "./job-health.js";
 import { describeStrandedVolumes } from "./stranded-volumes.js";
 
@@ -130,6 +131,7 @@ export function healthIn(view: ReadView, job: Job, nowMs: number): JobHealth {
   return healthOf({
     ...problemFacts(view, job, nowMs),
     evaluations: view.byIndex("evaluations", "byJob", key),
+    awaitedDisks: awaitedDisksOf(view, job),
     approvedCountOf: (group) => approvedCount(view, job, group),
     strandedVolumesOf: (group) => describeStrandedVolumes(view, job, group),
     lastRun: lastRun ? healthIn(view, lastRun, nowMs) : collectedFailure(view, job),

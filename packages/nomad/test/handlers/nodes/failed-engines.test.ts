@@ -2,6 +2,7 @@ import { afterEach, expect, test } from "@jest/globals";
 import { runToCompletion } from "@steppe/shared";
 import { ENGINE_WAIT_EVENT, FAILED_SOCKETS_ATTRIBUTE } from "@steppe/structs";
 
+import { awaitedDisksOf } from "../../../src/handlers/jobs/awaited-disks.js";
 import { JobProblems } from "../../../src/problems/job-problems.js";
 import { engineProblems } from "../../../src/problems/machine-problems.js";
 import { addWorker } from "../scheduling.js";
@@ -77,6 +78,7 @@ test.each([
 });
 
 const STICKY = { EphemeralDisk: { Sticky: true } };
+const awaitedDisks = () => awaitedDisksOf(cluster.server.state, [...cluster.server.state.scan("jobs")][0]);
 const onNode = (action: string, body: object) => cluster.server.ask("PUT", `/v1/node/${A}/${action}`, body);
 const release = (group: object) => cluster.register(jobOf("j", { Tasks, ...group, Meta: { release: "2" } }));
 
@@ -92,9 +94,25 @@ test.each([
   await cluster.pass(70);
   expect(cluster.allocations("j")).toMatchObject([{ ID: alloc.ID }]);
   expect((await cluster.server.get("/v1/job/j/why")).text).toContain("until its container engine responds");
+  expect(awaitedDisks()).toMatchObject([{ TaskGroup: "g", NodeID: A }]);
   await setEngine(A, true);
   await cluster.pass(2);
   expect(cluster.live("j")).toMatchObject([{ NodeID: A, PreviousAllocation: alloc.ID }]);
+  expect(awaitedDisks()).toEqual([]);
+});
+
+test("a wait that a count of 0 has ended stays ended when its later evaluations are deleted", async () => {
+  const alloc = await failUnder("service", STICKY);
+  await cluster.server.ask("PUT", `/v1/allocation/${alloc.ID}/stop`);
+  await cluster.pass(1);
+  expect(awaitedDisks()).toHaveLength(1);
+  await release({ ...STICKY, Count: 0 });
+  await cluster.pass(70);
+  const evaluations = [...cluster.server.state.scan("evaluations")];
+  const { SnapshotIndex } = evaluations.find(({ AwaitedDisks }) => AwaitedDisks);
+  const isKept = (one) => one.SnapshotIndex <= SnapshotIndex;
+  const view = { get: (table, key) => cluster.server.state.get(table, key), byIndex: () => evaluations.filter(isKept) };
+  expect(awaitedDisksOf(view, alloc.Job)).toEqual([]);
 });
 
 test("a service that is started again, and waits for that engine, is pending and a problem", async () => {
@@ -108,6 +126,7 @@ test("a service that is started again, and waits for that engine, is pending and
   expect((await cluster.server.get("/v1/job/j")).json).toMatchObject({ Status: "pending" });
   const problems = () => runToCompletion(new JobProblems().find(cluster.server.state, cluster.clock.nowMs(), 0));
   expect(problems()).toMatchObject([{ Severity: "critical", Summary: expect.stringContaining("cannot be placed") }]);
+  expect(problems()[0].Detail).toContain("with its sticky disk, until its container engine responds");
   await setEngine(A, true);
   await cluster.pass(2);
   expect(cluster.live("j")).toMatchObject([{ NodeID: A }]);

@@ -63,6 +63,15 @@ export const EvaluationStubSchema = struct("EvaluationStub", {
 });
 export interface EvaluationStub extends Static<typeof EvaluationStubSchema> {}
 
+/** A group with a copy that is not placed until the node with its sticky disk can run it. */
+export const AwaitedDiskSchema = struct("AwaitedDisk", {
+  TaskGroup: str(),
+  NodeID: str(),
+  /** The rest of a sentence about the copy. It begins with "waits". */
+  Reason: str(),
+});
+export interface AwaitedDisk extends Static<typeof AwaitedDiskSchema> {}
+
 /**
  * A request for the scheduler to reconcile one job. Times are in nanoseconds, except `WaitUntil` (RFC 3339). Empty
  * values are omitted.
@@ -91,6 +100,7 @@ export const EvaluationSchema = struct("Evaluation", {
   ClassEligibility: omit(map(bool())),
   QuotaLimitReached: omit(str()),
   AwaitedJobs: omit(list(AwaitedJobSchema)),
+  AwaitedDisks: omit(list(AwaitedDiskSchema)),
   EscapedComputedClass: omit(bool()),
   AnnotatePlan: omit(bool()),
   QueuedAllocations: omit(map(int())),
