@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setFlagsFromString } from "node:v8";
 
-import { BACKGROUND, errorMessage, inBackground, onBackgroundError, systemClock } from "@steppe/shared";
+import { BACKGROUND, errorMessage, inBackground, newGate, onBackgroundError, systemClock } from "@steppe/shared";
 import { machineErrors } from "@steppe/access";
 import { SHUTDOWN_MAX_MS } from "@steppe/client";
 
@@ -50,11 +50,10 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
       exposureWarning(configuration),
     ];
     for (const warning of warnings) if (warning !== undefined) logger.warn(warning);
-    let resolveFailed: ((exitCode: number) => void) | undefined;
-    const failed = new Promise<number>((resolve) => (resolveFailed = resolve));
+    const failure = newGate<number>();
     const onFatal = (error: Error): void => {
       logger.error(error.message);
-      resolveFailed?.(1);
+      failure.open(1);
     };
     onBackgroundError(backgroundErrorHandler(logger, systemClock, onFatal));
     const reload = async (): Promise<void> => {
@@ -65,14 +64,13 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
         serviceManager.ready(`listens on ${address}`);
       }
     };
-    let requestStop: (reason: "leave" | "removed") => void = () => undefined;
-    const stopRequested = new Promise<"leave" | "removed">((resolve) => (requestStop = resolve));
+    const stopRequest = newGate<"leave" | "removed">();
     const agent = await startAgent(configuration, {
       logger,
       onFatal,
       requestReload: reload,
-      requestLeave: () => requestStop("leave"),
-      onRemoved: () => requestStop("removed"),
+      requestLeave: () => stopRequest.open("leave"),
+      onRemoved: () => stopRequest.open("removed"),
       onWaiting: (reason) => serviceManager.waiting(reason),
     });
     const address = `${configuration.tls?.http === true ? "https" : "http"}://${agent.httpAddress}`;
@@ -83,7 +81,7 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
     tuneV8();
     logger.info(`Steppe agent ${configuration.name} (${agent.roles.join(" and ")}) listens on ${address}`);
     serviceManager.ready(`listens on ${address}`);
-    const stopped = Promise.race([untilSignal(), stopRequested]).then(async (reason) => {
+    const stopped = Promise.race([untilSignal(), stopRequest.opened]).then(async (reason) => {
       logger.info(`${reason}: stopping`);
       serviceManager.stopping();
       if (reason === "removed") {
@@ -101,7 +99,7 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
       }
       return stopOrTimeOut(agent, leavesCluster);
     });
-    return await Promise.race([stopped, failed]);
+    return await Promise.race([stopped, failure.opened]);
   } finally {
     if (temporary !== undefined) rmSync(temporary, { recursive: true, force: true });
   }

@@ -72,7 +72,7 @@ export class AllocationRunner implements AllocationContext {
   #healthAfterStop: PresentHealth | undefined;
   #detached = false;
   #isDone = false;
-  #markDone: () => void = () => undefined;
+  readonly #done = newGate();
 
   constructor(context: RunnerContext, allocation: Allocation, stored?: StoredProgress) {
     const { clock, ordersRestarts } = context;
@@ -84,7 +84,7 @@ export class AllocationRunner implements AllocationContext {
     this.isRestored = stored !== undefined;
     this.#confirmed = !this.isRestored;
     this.directory = context.directoryOf?.(this.id) ?? new AllocationDirectory({ ...context, allocationId: this.id });
-    this.done = new Promise((resolve) => (this.#markDone = resolve));
+    this.done = this.#done.opened;
     this.#tasks = new AllocationTasks({
       group: () => this.#group,
       createTask: (options) => this.#createTask(options),
@@ -362,7 +362,7 @@ export class AllocationRunner implements AllocationContext {
       await this.#hooks.stop("finished");
     }
     this.#isDone = true;
-    this.#markDone();
+    this.#done.open();
   }
 
   #removeEvictedFiles(): Promise<void> {

@@ -3,9 +3,11 @@ import {
   Backoff,
   type Clock,
   errorMessage,
+  type Gate,
   inBackground,
   isDiskFull,
   type Logger,
+  newGate,
   NS_PER_MS,
   pause,
   type Random,
@@ -112,14 +114,14 @@ export class Registration {
   #ttlMs = DEFAULT_TTL_MS;
   #intervalMs: number | undefined;
   #rebalancedMs: number | undefined;
-  #markReady: () => void = () => undefined;
+  readonly #ready = newGate();
   #listeners: Partial<RegistrationListeners> = {};
   #restoredAt: number | undefined;
   #missedIndex = 0;
   /** What the servers say about another agent with this node's ID, or "". */
   #duplicate = "";
   /** Set once the machine shuts down, and called when the servers know that. */
-  #onShutdownKnown: (() => void) | undefined;
+  #shutdownKnown: Gate | undefined;
   #loop: Promise<void> | undefined;
 
   constructor(
@@ -137,7 +139,7 @@ export class Registration {
     this.#random = options.random;
     this.#logger = options.logger;
     this.#retry = new Backoff({ minMs: 100, maxMs: 3_000, random: options.random });
-    this.ready = new Promise((resolve) => (this.#markReady = resolve));
+    this.ready = this.#ready.opened;
   }
 
   listen(listeners: Partial<RegistrationListeners>): void {
@@ -208,9 +210,9 @@ export class Registration {
 
   /** Tells the servers that the machine shuts down. After `waitMs` it resolves, and keeps trying. */
   async announceShutdown(waitMs: number): Promise<void> {
-    const known = new Promise<void>((resolve) => (this.#onShutdownKnown = resolve));
+    const known = (this.#shutdownKnown = newGate());
     this.renew();
-    await pause(this.#clock, waitMs, this.#stop.signal, known);
+    await pause(this.#clock, waitMs, this.#stop.signal, known.opened);
   }
 
   /** Registers again at once. Call this if the servers do not know the node, or if its attributes have changed. */
@@ -244,7 +246,7 @@ export class Registration {
       // A leader that has stood still can answer a heartbeat and mark the node as down in the same moment.
       const wasMissed = silentMs > this.#ttlMs || this.#missedIndex !== missedIndex;
       if (!known || wasMissed) this.#listeners.onReconnect?.();
-      this.#markReady();
+      this.#ready.open();
       this.#rebalance();
       if (this.#awaitsClusterId) return Math.min(CLUSTER_ID_WAIT_MS, this.#ttlMs * 0.4);
       // Two attempts fit into each TTL, and the jitter spreads out nodes that started together.
@@ -279,7 +281,7 @@ export class Registration {
       Attributes: {
         ...described.Attributes,
         [NODE_INSTANCE_ATTRIBUTE]: this.#instance.id,
-        ...(this.#onShutdownKnown && { [SHUTDOWN_ATTRIBUTE]: "true" }),
+        ...(this.#shutdownKnown && { [SHUTDOWN_ATTRIBUTE]: "true" }),
       },
     };
     const silentMs = this.lastContactMs;
@@ -290,7 +292,7 @@ export class Registration {
     await this.#accept(await this.#registrations.send<NodeContactResponse>(request, body));
     // The servers do not have a change that was made during the request.
     this.#registered = renewals === this.#renewals;
-    if (this.#registered) this.#onShutdownKnown?.();
+    if (this.#registered) this.#shutdownKnown?.open();
     this.#logger.info("node registered", { node: node.ID });
   }
 

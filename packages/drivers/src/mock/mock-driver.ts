@@ -1,7 +1,7 @@
 import { constants } from "node:os";
 
 import { openLog } from "@steppe/linux";
-import { BACKGROUND, type Clock, type Logger, type SteppeError, type Timer } from "@steppe/shared";
+import { BACKGROUND, type Clock, type Logger, newGate, type SteppeError, type Timer } from "@steppe/shared";
 
 import { ConfigReader } from "../config/config-reader.js";
 import { assertFields } from "../config/fields.js";
@@ -151,15 +151,13 @@ class MockHandle implements TaskHandle {
   ended = false;
   readonly #options: MockOptions;
   readonly #clock: Clock;
-  readonly #exited: Promise<ExitResult>;
-  #resolve: (result: ExitResult) => void = () => undefined;
+  readonly #exit = newGate<ExitResult>();
   #timer: Timer;
 
   constructor(options: MockOptions, clock: Clock, startedAtMs: number) {
     this.state = { startedAtMs };
     this.#options = options;
     this.#clock = clock;
-    this.#exited = new Promise((resolve) => (this.#resolve = resolve));
     const remainingMs = Math.max(0, startedAtMs + options.runForMs - clock.nowMs());
     this.#timer = this.#runFor(remainingMs);
   }
@@ -191,11 +189,11 @@ class MockHandle implements TaskHandle {
     if (this.ended) return;
     this.ended = true;
     this.#timer.clear();
-    this.#resolve(result);
+    this.#exit.open(result);
   }
 
   wait(): Promise<ExitResult> {
-    return this.#exited;
+    return this.#exit.opened;
   }
 
   async kill(_signal: string, timeoutMs: number): Promise<void> {
@@ -203,7 +201,7 @@ class MockHandle implements TaskHandle {
     const result = { exitCode: 0, signal: 0, oomKilled: false };
     if (delayMs > 0) this.#clock.after(delayMs, () => this.#end(result), BACKGROUND);
     else this.#end(result);
-    await this.#exited;
+    await this.#exit.opened;
   }
 
   signal(signal: string): Promise<void> {

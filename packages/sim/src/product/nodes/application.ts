@@ -1,4 +1,5 @@
 import type { ExitResult, TaskConfig } from "@steppe/drivers";
+import { newGate } from "@steppe/shared";
 
 import { COMMENT, firstName, releaseName } from "../model/job-file.js";
 import type { Copy } from "../model/observations.js";
@@ -39,7 +40,7 @@ export class Application implements Copy {
   /** A fault makes it fail its check for a while. */
   isSick = false;
   readonly #nowMs: () => number;
-  #resolve: (exit: ExitResult) => void = () => undefined;
+  readonly #end = newGate<ExitResult>();
 
   constructor(task: TaskConfig, file: string | undefined, nodeID: string, nowMs: () => number) {
     this.#nowMs = nowMs;
@@ -62,7 +63,7 @@ export class Application implements Copy {
     this.ports = task.ports.map(({ hostPort }) => hostPort);
     this.volumes = task.mounts.map(({ hostPath }) => hostPath);
     this.value = file?.split(COMMENT)[0];
-    this.exited = new Promise((resolve) => (this.#resolve = resolve));
+    this.exited = this.#end.opened;
   }
 
   get isRunning(): boolean {
@@ -95,6 +96,6 @@ export class Application implements Copy {
 
   end(exitCode: number, signal = 0): void {
     this.endedMs ??= this.#nowMs();
-    this.#resolve((this.exit ??= { exitCode, signal, oomKilled: false }));
+    this.#end.open((this.exit ??= { exitCode, signal, oomKilled: false }));
   }
 }
