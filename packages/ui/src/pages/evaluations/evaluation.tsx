@@ -62,7 +62,9 @@ function Details({ evaluation }: { evaluation: Evaluation }) {
           </div>
         </Card>
       )}
-      {(evaluation.AwaitedJobs ?? []).length > 0 && <Awaited evaluation={evaluation} />}
+      {Boolean(evaluation.AwaitedJobs?.length || evaluation.AwaitedDisks?.length) && (
+        <Awaited evaluation={evaluation} />
+      )}
       <Card title="About">
         <div class="inside">
           <Facts facts={factsOf(evaluation)} />
@@ -106,6 +108,13 @@ function Awaited({ evaluation }: { evaluation: Evaluation }) {
             <b>{awaited.TaskGroup}</b>
             <span class="muted">{awaited.Reason}</span>
             <Link to={paths.job(awaited.JobID, awaited.Namespace)}>{awaited.JobID}</Link>
+          </li>
+        ))}
+        {(evaluation.AwaitedDisks ?? []).map(({ TaskGroup, NodeID, Reason }) => (
+          <li key={TaskGroup}>
+            <b>{TaskGroup}</b>
+            <span class="muted">A copy {Reason}</span>
+            <Link to={paths.node(NodeID)}>{shortId(NodeID)}</Link>
           </li>
         ))}
       </ul>
