@@ -60,13 +60,13 @@ beforeEach(async () => {
 });
 
 afterEach(async () => {
-  for (const agent of agents) agent.close();
+  for (const agent of agents) await agent.close();
   killProcessesOf(root);
   servers.close().closeAllConnections();
   await removeTemporaryDirectories();
 });
 
-async function startAgent({ clock = systemClock, socketFile = join(root, "socket"), hasProxy = true, ...access } = {}) {
+function newAgent({ clock = systemClock, socketFile = join(root, "socket"), hasProxy = true, ...access } = {}) {
   const address = `127.0.0.1:${servers.address().port}`;
   const known = [{ address, isEncrypted: false, isOnThisMachine: false }];
   const agent = new Standby({
@@ -89,8 +89,13 @@ async function startAgent({ clock = systemClock, socketFile = join(root, "socket
   const files = { root, directory: join(root, "ingress"), mode: 0o600 };
   if (hasProxy) agent.order("proxy", { kind: "proxy", ...files, given: GIVEN, layoutFile: join(root, "layout") });
   agents.push(agent);
-  await agent.recall();
   return Object.assign(agent, { handovers });
+}
+
+async function startAgent(options = {}) {
+  const agent = newAgent(options);
+  await agent.recall();
+  return agent;
 }
 
 const fileOf = (name: string): string => readFileSync(join(root, "ingress", name), "utf8");
@@ -104,7 +109,7 @@ test("follows the routes from the agent's exit until the next agent recalls it",
   const first = await startAgent();
   await until(() => existsSync(join(root, "socket")), "the standby");
   expect([queries, first.handovers]).toEqual([0, []]);
-  first.close();
+  await first.close();
   await routedTo("233.252.0.1:80");
   list(["233.252.0.2", "233.252.0.3"], { IsDrained: true });
   await routedTo("233.252.0.2:80 233.252.0.3:80");
@@ -117,7 +122,7 @@ test("follows the routes from the agent's exit until the next agent recalls it",
 });
 
 test("gives the proxy a new domain and its certificate, and leaves the layout for whatever process comes next", async () => {
-  (await startAgent()).close();
+  await (await startAgent()).close();
   await routedTo("233.252.0.1:80");
   list(["233.252.0.2"], { domains: ["blog.test", "shop.test"] });
   await until(() => fileOf(INGRESS_CONFIGURATION_FILE).includes("blog.test"), "the configuration");
@@ -137,10 +142,10 @@ test("gives the proxy a new domain and its certificate, and leaves the layout fo
 });
 
 test("goes on for a proxy whose next agents recall it, and exit before they have recovered that proxy", async () => {
-  (await startAgent()).close();
+  await (await startAgent()).close();
   await routedTo("233.252.0.1:80");
   for (const address of ["233.252.0.2", "233.252.0.3"]) {
-    (await startAgent({ hasProxy: false })).close();
+    await (await startAgent({ hasProxy: false })).close();
     list([address]);
     await routedTo(`${address}:80`);
   }
@@ -148,7 +153,7 @@ test("goes on for a proxy whose next agents recall it, and exit before they have
 
 test("goes on if the next agent dies between the recall and the start of its own standby", async () => {
   await (await openDataDirectory(join(root, "data"))).close();
-  (await startAgent({ lockFile: lockFileOf(join(root, "data")) })).close();
+  await (await startAgent({ lockFile: lockFileOf(join(root, "data")) })).close();
   await routedTo("233.252.0.1:80");
   const recall = async () => (await connect(join(root, "socket")).toArray()).join("");
   for (const address of ["233.252.0.2", "233.252.0.3"]) {
@@ -164,10 +169,30 @@ test("goes on if the next agent dies between the recall and the start of its own
   await noProcess();
 });
 
+test("goes on if the next agent is stopped during its recall", async () => {
+  await (await startAgent()).close();
+  await routedTo("233.252.0.1:80");
+  const [first, next] = [await oneStandby(), newAgent({ hasProxy: false })];
+  await Promise.all([next.recall(), next.close()]);
+  await oneStandby(first);
+  list(["233.252.0.2"]);
+  await routedTo("233.252.0.2:80");
+});
+
+test("goes on if an agent that has hung is stopped during its recall", async () => {
+  let skippedMs = 0;
+  const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + skippedMs };
+  const agent = await startAgent({ clock });
+  await until(() => existsSync(join(root, "socket")), "the standby");
+  skippedMs = 5000;
+  await Promise.all([agent.recall(), agent.close()]);
+  await routedTo("233.252.0.1:80");
+});
+
 test("gives up an earlier agent's orders that the next one does not repeat", async () => {
   let skippedMs = 0;
   const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + skippedMs };
-  (await startAgent()).close();
+  await (await startAgent()).close();
   await routedTo("233.252.0.1:80");
   const first = await oneStandby();
   const next = await startAgent({ clock, hasProxy: false });
@@ -178,7 +203,7 @@ test("gives up an earlier agent's orders that the next one does not repeat", asy
 });
 
 test.each(["SIGKILL", "SIGTERM"])("is started again after %s while no agent runs", async (signal) => {
-  (await startAgent()).close();
+  await (await startAgent()).close();
   await routedTo("233.252.0.1:80");
   for (const address of ["233.252.0.2", "233.252.0.3"]) {
     process.kill(await oneStandby(), signal);
@@ -192,7 +217,7 @@ test.each(["SIGKILL", "SIGTERM"])("is started again after %s while no agent runs
 });
 
 test("stays away if the next agent has come between its kill and its restart", async () => {
-  (await startAgent()).close();
+  await (await startAgent()).close();
   await routedTo("233.252.0.1:80");
   process.kill(await oneStandby(), "SIGKILL");
   (await startAgent()).order("proxy", undefined);
@@ -206,12 +231,12 @@ test("is replaced by the agent if it, or its keeper, is killed beside that", asy
   const second = await oneStandby(first);
   process.kill(listProcessesOf([root]).find(({ command }) => command.includes("steppe-keeper")).pid, "SIGKILL");
   await oneStandby(second);
-  agent.close();
+  await agent.close();
   await routedTo("233.252.0.1:80");
 });
 
 test("exits when the proxy's files are gone", async () => {
-  (await startAgent()).close();
+  await (await startAgent()).close();
   await routedTo("233.252.0.1:80");
   await until(() => fileOf(INGRESS_CONFIGURATION_FILE).includes("shop.test"), "the configuration");
   rmSync(join(root, "ingress", INGRESS_CONFIGURATION_FILE));
@@ -223,7 +248,7 @@ test("writes nothing beside an agent that does not recall it, but does beside an
   let probes = 0;
   port.on("connection", () => probes++);
   const listener = { host: "127.0.0.1", port: port.address().port };
-  (await startAgent({ listener, lockFile: lockFileOf(data.path) })).close();
+  await (await startAgent({ listener, lockFile: lockFileOf(data.path) })).close();
   await until(() => probes >= 2, "two steps");
   expect(existsSync(join(root, "ingress", "routes"))).toBe(false);
   await data.close();
@@ -232,7 +257,7 @@ test("writes nothing beside an agent that does not recall it, but does beside an
 });
 
 test("reports a proxy as unhealthy once its node is removed, and exits when the data directory is", async () => {
-  (await startAgent()).close();
+  await (await startAgent()).close();
   await until(() => fileOf("health") === "200", "the health");
   routes.isRemoved = true;
   await until(() => fileOf("health") === "503", "the refusal");

@@ -98,7 +98,9 @@ export class Standby {
   }
 
   /** The standby begins at once, if it has orders. */
-  close(): void {
+  async close(): Promise<void> {
+    // A recall ends the earlier standby, so it has to start the next one too.
+    if (!this.#mayStart) await this.#recall;
     this.#isClosed = true;
     this.#timer?.clear();
     this.#child?.stdin.end();
