@@ -1,6 +1,6 @@
 // Is loaded into a node agent before its own code, and ends the agent at steps that no earlier agent was ended at.
-// A step is each side of a hook's method, of a driver's or a handle's, of a write that others can see, and of the start
-// of a program. The hooks come from the agent's own list, so a new one needs no change here.
+// A step is each side of a hook's method, of a driver's or a handle's, of a write that others can see, of the start of
+// a program, and of the standby's recall. The hooks come from the agent's own list, so a new one needs no change here.
 import childProcess from "node:child_process";
 import { createHash } from "node:crypto";
 import fs from "node:fs";
@@ -10,6 +10,7 @@ import { basename, join } from "node:path";
 
 import { HOOKS } from "../../../packages/client/dist/hook-list.js";
 import { AllocationRunner } from "../../../packages/client/dist/runners/allocation-runner.js";
+import { Standby } from "../../../packages/client/dist/standby/standby.js";
 
 // `only` is a pattern that limits the steps.
 const { directory, seed, share, only, unreachablePorts, outageMs, description } = JSON.parse(process.env.CRASH_POINTS);
@@ -92,6 +93,8 @@ for (const [index, factory] of [...HOOKS].entries())
       wrapProvider(provider, at === 0 ? factory.name : `${factory.name} ${at + 1}`),
     );
   };
+
+wrap(Standby.prototype, "recall", () => "recall the standby");
 
 const withoutIds = (text) => text.replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, "ID");
 wrap(fs.promises, "rename", (_, to) => `replace ${withoutIds(basename(to))}`);

@@ -7,7 +7,7 @@ export interface JobOptions {
   readonly artifacts: string;
   /** The mesh needs the built-in catalog. */
   readonly mesh: boolean;
-  /** Uses what earlier releases did not keep: an ended task's value, a template's source, and its time of rendering. */
+  /** Uses what earlier releases did not keep: an ended task's value, and a template's source, time and instances. */
   readonly needsRecords: boolean;
   /** Earlier releases find no GPU. */
   readonly gpu: boolean;
@@ -117,6 +117,7 @@ export function everyHookJob(options: JobOptions): string {
       }
       ${template("secrets/config", '{{ env "NOMAD_TOKEN" }} {{ env "AGENT_START" }}')}
       ${template("local/stamped", `{{ timestamp "15:04:05.000" }} ${variable("constant")}`, needsRecords ? "" : 'change_mode = "noop"')}
+      ${needsRecords ? template("local/outside", '{{ range service "outside" }}{{ .Port }}{{ end }}') : ""}
       ${template("local/key", '{{ key "all/key" }}', 'change_mode = "noop"')}
     }
     task "main" {

@@ -77,6 +77,17 @@ export class Life {
     await this.#until(() => this.#file("side/local/key") === value, value);
   }
 
+  /** A client keeps its last instances, and is not restarted, while their service is briefly away. */
+  async missService(): Promise<void> {
+    this.node.enter("absent service");
+    await this.node.setOutsideService(false);
+    await this.node.restart("SIGKILL", []);
+    await this.settle();
+    expect(this.#file("side/local/outside")).toBe("5432");
+    await this.node.setOutsideService(true);
+    await this.#expectStarts();
+  }
+
   async changeWithSignal(): Promise<void> {
     this.node.enter("signal");
     await this.node.setVariable("backend", "second");

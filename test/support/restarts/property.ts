@@ -14,6 +14,7 @@ export async function checkRestarts(options: { externalConsul: boolean; share: n
     const life = new Life(node);
     await life.start();
     await life.idle();
+    await life.missService();
     life.expectNoSecretOnDisk();
     await liveOn(life);
     // If a new hook is listed here, add a block that uses it to job.ts.

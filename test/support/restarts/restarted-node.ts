@@ -104,6 +104,15 @@ export class RestartedNode {
     await this.cluster.send("PUT", `/v1/var/nomad/jobs/${name}`, { Items: { value } });
   }
 
+  /** Registers or removes the one instance of a service that no job runs. */
+  async setOutsideService(isPresent: boolean): Promise<void> {
+    const instance = { Address: "192.0.2.1", Service: { Service: "outside", Port: 5432 } };
+    await this.consul.json(`PUT /v1/catalog/${isPresent ? "register" : "deregister"}`, {
+      Node: "outside",
+      ...(isPresent && instance),
+    });
+  }
+
   /** Ends the agent, and starts the next. That one's own successors get outages at random. */
   async restart(
     signal: "SIGTERM" | "SIGKILL",
@@ -158,6 +167,7 @@ export class RestartedNode {
     const values = { password: `${MARKER}-of-variable`, domain: "one.test", backend: "first", constant: "constant" };
     for (const [name, value] of Object.entries(values)) await this.setVariable(name, value);
     await this.consul.json("PUT /v1/kv/all/key", "first");
+    await this.setOutsideService(true);
     this.#configure();
     if (released === undefined) await this.restart("SIGTERM", []);
     else {
