@@ -16,7 +16,7 @@ import {
 } from "@steppe/structs";
 import { SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
 import { unmetDependencies } from "./reconciliation/dependencies.js";
-import { describeDiskWait } from "./reconciliation/disk-wait.js";
+import { describeDiskWait } from "./reconciliation/disk-wait-terms.js";
 import { keptVersions } from "./reconciliation/kept-versions.js";
 import { earlierAllocations } from "./reconciliation/predecessors.js";
 import { findRegrouping, type Regrouping } from "./reconciliation/regrouping.js";

@@ -21,7 +21,7 @@ import {
   terminalStatus,
 } from "@steppe/structs";
 import { DisruptionBudget } from "../availability.js";
-import { describeDiskWait } from "../reconciliation/disk-wait.js";
+import { describeDiskWait } from "../reconciliation/disk-wait-terms.js";
 import { type SchedulerContext, SchedulerCache } from "../context.js";
 import { EvaluationRun } from "../evaluation-run.js";
 import { isFullyRunning } from "../pending-tasks.js";

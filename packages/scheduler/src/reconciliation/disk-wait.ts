@@ -4,7 +4,6 @@ import {
   disconnectPolicy,
   isSilentNode,
   isUnreachableNode,
-  isUnresponsiveNode,
   keepsDisk,
   keepsFiles,
   type Node,
@@ -16,12 +15,10 @@ import {
 
 import type { EvaluationRun } from "../evaluation-run.js";
 import { survivesDisconnect } from "./disconnection.js";
+import { DISK_WAIT_MS } from "./disk-wait-terms.js";
 import { evaluateAt, evaluateInNextPeriod } from "./follow-ups.js";
 import { lastStarted } from "./predecessors.js";
 import { isDue } from "./reschedule.js";
-
-/** How long a node that is down is awaited for a disk. With the time before that, it covers a usual reboot. */
-export const DISK_WAIT_MS = 30_000;
 
 /**
  * The node for which a replacement waits, because elsewhere it would start without its sticky disk. That cannot be
@@ -46,14 +43,6 @@ export function awaitedDiskNode(
   if (endMs === undefined) return undefined;
   evaluateAt(run, endMs);
   return node;
-}
-
-/** The rest of a sentence about a copy for which `awaitedDiskNode` has returned this node. */
-export function describeDiskWait(node: Node, { namesNode }: { namesNode: boolean }): string {
-  const end = isUnresponsiveNode(node)
-    ? `that has been down for ${DISK_WAIT_MS / 1000} seconds`
-    : "its container engine responds. To start elsewhere with an empty disk, make that node ineligible";
-  return `waits for ${namesNode ? `node ${node.Name}` : "a node"} with its sticky disk, until ${end}`;
 }
 
 /** Whether the allocation gets no replacement yet, because the node that has its sticky disk has gone down. */
