@@ -76,13 +76,18 @@ unlessMissing(missingRoot ?? missingPrograms("restic", "rclone")).describe("back
   test("a target that fills during a move leaves the task where it was", async () => {
     const command = site.steppe("volume move ledger -node b");
     await until(async () => ["stop", "resave"].includes((await site.set("ledger")).Operation?.Step ?? ""));
+    // Filling takes seconds, in which the move could finish.
+    site.store.kill("SIGSTOP");
     site.disks["b"].fill();
+    site.store.kill("SIGCONT");
     expect(await command).toEqual(failure(/node b: .*disk/));
     await expectNoHarm();
     site.disks["b"].empty();
   });
 
   test("a full disk fails a backup that needs a copy, and a move gets the data off it", async () => {
+    site.disks["a"].fill();
+    expect(await site.steppe("backup now ledger")).toEqual(failure(/a consistent copy needs 15\d MiB/));
     // The free space that ext4 reports includes blocks that it cannot use before its next commit.
     const fill = "rm -f filler; sync -f .; fallocate -l $(($(df --output=avail . | tail -1) - 1000))k filler";
     await until(() => shell(fill, site.path("a/host_volumes")).then(() => true, notYet), "the disk to fill");

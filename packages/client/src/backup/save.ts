@@ -1,5 +1,6 @@
 // Saves a node's volumes, each as it was at one instant unless its method is `live`.
-import { mkdir, mkdtemp } from "node:fs/promises";
+import { randomUUID } from "node:crypto";
+import { mkdir } from "node:fs/promises";
 import * as path from "node:path";
 
 import { copyAtOneInstant, runChild, type Survey, surveyDirectory, type Tree } from "@steppe/linux";
@@ -121,9 +122,7 @@ async function saveWithPause(
   group: readonly Source[],
   before: readonly Survey[],
 ): Promise<Copies> {
-  const parent = path.join(workspace.volumesDirectory, COPIES_DIRECTORY);
-  await mkdir(parent, { recursive: true, mode: 0o700 });
-  const target = await mkdtemp(`${parent}/`);
+  const target = path.join(workspace.volumesDirectory, COPIES_DIRECTORY, randomUUID());
   const limitMs = Math.max(...group.map(({ MaxPauseMs }) => MaxPauseMs));
   const room = { purpose: "a consistent copy", bytes: before.reduce((sum, { diskBytes }) => sum + diskBytes, 0) };
   let PauseMs = 0;
@@ -132,9 +131,10 @@ async function saveWithPause(
   };
   try {
     workspace.report(`Copying ${namesOf(group)}`);
-    await withRoom(workspace, room, (signal) =>
-      copyAtOneInstant({ trees: group, target, root: workspace.root, whilePaused, signal }),
-    ).catch((error: unknown) => {
+    await withRoom(workspace, room, async (signal) => {
+      await mkdir(target, { recursive: true, mode: 0o700 });
+      await copyAtOneInstant({ trees: group, target, root: workspace.root, whilePaused, signal });
+    }).catch((error: unknown) => {
       throw errors.copyFailed({ reason: errorMessage(error) });
     });
     const copied = group.map((source, at) => ({ ...source, directory: path.join(target, `${at}`) }));
