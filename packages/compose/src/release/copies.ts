@@ -91,11 +91,17 @@ export function hasPassed(main: ObservedJob, version: Job, group: string): boole
 
 /** Crashes before a copy became healthy were a part of its start, as while its database restarted. */
 export function hasFailed(copy: AllocListStub): boolean {
-  const { Healthy, Timestamp } = copy.DeploymentStatus ?? {};
+  const { Healthy } = copy.DeploymentStatus ?? {};
   if (!Healthy) return Healthy === false || Boolean(copy.CrashingUntil) || restartsOf(copy) > 0;
+  return Boolean(copy.CrashingUntil) && hasRestartedSincePassing(copy);
+}
+
+/** Whether a task has restarted since the deployment has found the copy healthy. */
+export function hasRestartedSincePassing(copy: AllocListStub): boolean {
+  const { Healthy, Timestamp } = copy.DeploymentStatus ?? {};
   const isEarlier = ({ Restarts, LastRestart }: TaskState): boolean =>
     Restarts === 0 || Date.parse(LastRestart ?? "") <= Date.parse(Timestamp ?? "");
-  return Boolean(copy.CrashingUntil) && !statesOf(copy).every(isEarlier);
+  return Healthy === true && !statesOf(copy).every(isEarlier);
 }
 
 /** The least proof: it may have crashed since, as when the revert restarted its database. */

@@ -2,7 +2,7 @@
 // may come from the restart of its database, so the copy has to stay healthy for longer, and fails at the second.
 import { type AllocListStub, restartsOf } from "@steppe/structs";
 
-import { isHealthy } from "./copies.js";
+import { hasRestartedSincePassing, isHealthy } from "./copies.js";
 import type { Watch } from "./watch.js";
 
 const RECOVERY_MS = 30_000;
@@ -12,7 +12,9 @@ const RELAPSES_MAX = 1;
 export function trackRelapses(watch: Watch, copy: AllocListStub): boolean {
   const restarts = restartsOf(copy);
   const known = ((watch.own.relapses ??= {})[copy.ID] ??= { restarts, wasHealthy: false, count: 0 });
-  if (restarts > known.restarts && known.wasHealthy) {
+  // The copy may have become healthy and crashed between two looks.
+  const wasHealthy = known.wasHealthy || (known.count === 0 && hasRestartedSincePassing(copy));
+  if (restarts > known.restarts && wasHealthy) {
     known.count++;
     known.wasHealthy = false;
   }

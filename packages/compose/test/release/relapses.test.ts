@@ -11,9 +11,9 @@ function startRelease(isStable: boolean) {
   const main = observed.jobs.get("shop")!;
   const own = { released: ["web"] };
   Object.assign(main.versions[0], { ComposeRelease: { Released: ["web"] } });
-  const look = (seconds: number, Health: string, Restarts: number) => {
+  const look = (seconds: number, Health: string, Restarts: number, LastRestart?: string) => {
     const Events = Restarts > 0 ? [{ Type: "Terminated", ExitCode: 1 }] : [];
-    const TaskStates = { web: { Health, Restarts, Events, StartedAt: "2026-01-01T00:00:00Z" } };
+    const TaskStates = { web: { Health, Restarts, LastRestart, Events, StartedAt: "2026-01-01T00:00:00Z" } };
     Object.assign(main.allocations[0], { ID: "a", CreateIndex: 101, TaskStates });
     const situation = new Situation(wantedOf([web("web", 2)]), observed, { watchedMs: seconds * 1000, own }, {});
     const verdict = judgeVersion(situation, main.versions[0]);
@@ -25,7 +25,7 @@ function startRelease(isStable: boolean) {
       main.versions[0],
       (groups) => ({ kind: "register", image: groups[0].Tasks[0].Config.image }),
     );
-  return Object.assign(look, { version: main.versions[0], revert });
+  return Object.assign(look, { version: main.versions[0], copy: main.allocations[0], revert });
 }
 
 test("a copy that has crashed only while it started needs no more time", () => {
@@ -41,6 +41,17 @@ test("a copy that crashes after it was healthy must stay healthy for longer", ()
   look(12, "unhealthy", 1);
   expect(look(25, "healthy", 1)).toMatchObject({ verdict: "wait", text: expect.stringContaining("for 30 s") });
   expect([look(54, "healthy", 1).verdict, look(55, "healthy", 1).verdict]).toEqual(["wait", "healthy"]);
+});
+
+test.each([
+  ["after", "2026-01-01T00:00:10.5Z", "wait"],
+  ["before", "2026-01-01T00:00:09.5Z", "healthy"],
+])("a crash just %s the copy's verdict is told apart, although one look sees both", (_, crashedAt, verdict) => {
+  const look = startRelease(false);
+  look.copy.DeploymentStatus = null;
+  look(9, "starting", 0);
+  look.copy.DeploymentStatus = { Healthy: true, Timestamp: "2026-01-01T00:00:10Z" };
+  expect(look(11, "healthy", 1, crashedAt).verdict).toBe(verdict);
 });
 
 test.each([
