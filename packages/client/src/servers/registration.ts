@@ -120,7 +120,7 @@ export class Registration {
   #missedIndex = 0;
   /** What the servers say about another agent with this node's ID, or "". */
   #duplicate = "";
-  /** Set once the machine shuts down, and called when the servers know that. */
+  /** Set once the machine shuts down, and opened when the servers know that. */
   #shutdownKnown: Gate | undefined;
   #loop: Promise<void> | undefined;
 

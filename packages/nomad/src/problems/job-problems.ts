@@ -394,7 +394,7 @@ function causeOf(view: ReadView, evidence: Evidence): Cause | undefined {
   const evaluations = view.byIndex("evaluations", "byJob", jobKey(job.Namespace, job.ID));
   // A job that waits for another one is as well as that job.
   const blocked = evaluations.filter(({ Status }) => Status === EvalStatus.blocked);
-  if (awaitedDisksOf(view, job).length > 0 || blocked.some(({ AwaitedJobs }) => !AwaitedJobs?.length))
+  if (awaitedDisksOf(view, job, evaluations).length > 0 || blocked.some(({ AwaitedJobs }) => !AwaitedJobs?.length))
     return { Summary: "cannot be placed" };
   if (isCrashing) return { Summary: "has crashed in the last ten minutes", isFading: true };
   const isIncomplete = health.State === JobHealthState.pending || health.State === JobHealthState.degraded;

@@ -128,10 +128,11 @@ function parseSelection({ body, query, namespace }: ParsedRequest): JobSelection
 export function healthIn(view: ReadView, job: Job, nowMs: number): JobHealth {
   const key = jobKey(job.Namespace, job.ID);
   const lastRun = newest(view.byIndex("jobs", "byParent", key).filter(({ Status }) => Status === "dead"));
+  const evaluations = view.byIndex("evaluations", "byJob", key);
   return healthOf({
     ...problemFacts(view, job, nowMs),
-    evaluations: view.byIndex("evaluations", "byJob", key),
-    awaitedDisks: awaitedDisksOf(view, job),
+    evaluations,
+    awaitedDisks: awaitedDisksOf(view, job, evaluations),
     approvedCountOf: (group) => approvedCount(view, job, group),
     strandedVolumesOf: (group) => describeStrandedVolumes(view, job, group),
     lastRun: lastRun ? healthIn(view, lastRun, nowMs) : collectedFailure(view, job),

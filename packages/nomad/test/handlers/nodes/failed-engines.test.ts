@@ -78,7 +78,8 @@ test.each([
 });
 
 const STICKY = { EphemeralDisk: { Sticky: true } };
-const awaitedDisks = () => awaitedDisksOf(cluster.server.state, [...cluster.server.state.scan("jobs")][0]);
+const awaitedDisks = (evaluations = [...cluster.server.state.scan("evaluations")]) =>
+  awaitedDisksOf(cluster.server.state, [...cluster.server.state.scan("jobs")][0], evaluations);
 const onNode = (action: string, body: object) => cluster.server.ask("PUT", `/v1/node/${A}/${action}`, body);
 const release = (group: object) => cluster.register(jobOf("j", { Tasks, ...group, Meta: { release: "2" } }));
 
@@ -110,9 +111,7 @@ test("a wait that a count of 0 has ended stays ended when its later evaluations 
   await cluster.pass(70);
   const evaluations = [...cluster.server.state.scan("evaluations")];
   const { SnapshotIndex } = evaluations.find(({ AwaitedDisks }) => AwaitedDisks);
-  const isKept = (one) => one.SnapshotIndex <= SnapshotIndex;
-  const view = { get: (table, key) => cluster.server.state.get(table, key), byIndex: () => evaluations.filter(isKept) };
-  expect(awaitedDisksOf(view, alloc.Job)).toEqual([]);
+  expect(awaitedDisks(evaluations.filter((one) => one.SnapshotIndex <= SnapshotIndex))).toEqual([]);
 });
 
 test("a service that is started again, and waits for that engine, is pending and a problem", async () => {
