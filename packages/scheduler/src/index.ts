@@ -6,7 +6,6 @@ export { admittedChildren, isWaiting, waitingChildren } from "./reconciliation/l
 export { keptVersions } from "./reconciliation/kept-versions.js";
 export { countsAsHealthy } from "./reconciliation/deployments.js";
 export { unmetDependencies, unmetReason } from "./reconciliation/dependencies.js";
-export { parseTimestampMs } from "./timestamps.js";
 export { mustRunAlone, stopsOnClient, survivesDisconnect, wasStoppedOnClient } from "./reconciliation/disconnection.js";
 export { matchesRegex } from "./nodes/patterns.js";
 export {

@@ -1,5 +1,6 @@
 // The servers give a node up within seconds, also if only its agent is stopped. Its copies then still serve, and a
 // service with a single one would be down until the replacement is healthy.
+import { parseTimestampMs } from "@steppe/shared";
 import { approvedVersion, deploymentOf, jobKey, lacksPromotion, type ReadView } from "@steppe/state";
 import {
   type Allocation,
@@ -24,7 +25,6 @@ import { areInterchangeable, availability, isKnownToServe } from "./availability
 import { losesVolume } from "./nodes/volumes.js";
 import { usesDeployments } from "./reconciliation/deployments.js";
 import { needsReplacement } from "./reconciliation/task-changes.js";
-import { parseTimestampMs } from "./timestamps.js";
 
 /** Each lost copy with data is compared with all others of its job. A larger group is rarely lost as a whole. */
 const DATA_COPIES_MAX = 100;

@@ -1,7 +1,6 @@
 // The last time that the servers have given a node up, as its row and its events tell it.
+import { parseTimestampMs } from "@steppe/shared";
 import { DrainStatus, type Node, NodeEligibility } from "@steppe/structs";
-
-import { parseTimestampMs } from "./timestamps.js";
 
 /** The events with which the leader gives up a node. The second one makes a disconnected node `down`. */
 export const OutageEvent = { missed: "Node heartbeat missed", expired: "Node has not reconnected" } as const;

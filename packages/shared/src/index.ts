@@ -16,6 +16,7 @@ export {
 } from "./clock.js";
 export { ClockJumps, MonotonicDeadline, WALL_CLOCK_CHECK_MS } from "./clock-jumps.js";
 export { SLOT_MS, slotStart } from "./time-slots.js";
+export { parseTimestampMs } from "./timestamps.js";
 export { appendTo, compareTexts, firstNames, groupBy, isRecord } from "./collections.js";
 export { formatDuration, parseDuration } from "./duration.js";
 export { inBackground, onBackgroundError } from "./error-boundary.js";

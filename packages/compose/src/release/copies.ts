@@ -5,6 +5,7 @@ import {
   isCanary,
   type Job,
   PresentHealth,
+  restartAfterVerdictMs,
   restartsOf,
   type TaskEvent,
   type TaskState,
@@ -97,12 +98,8 @@ export function hasFailed(copy: AllocListStub): boolean {
 }
 
 /** Whether a task has restarted since the deployment has found the copy healthy. */
-export function hasRestartedSincePassing(copy: AllocListStub): boolean {
-  const { Healthy, Timestamp } = copy.DeploymentStatus ?? {};
-  const isEarlier = ({ Restarts, LastRestart }: TaskState): boolean =>
-    Restarts === 0 || Date.parse(LastRestart ?? "") <= Date.parse(Timestamp ?? "");
-  return Healthy === true && !statesOf(copy).every(isEarlier);
-}
+export const hasRestartedSincePassing = (copy: AllocListStub): boolean =>
+  copy.DeploymentStatus?.Healthy === true && restartAfterVerdictMs(copy) !== undefined;
 
 /** The least proof: it may have crashed since, as when the revert restarted its database. */
 export const wasOnceHealthy = (main: ObservedJob, version: Job, group: string): boolean =>

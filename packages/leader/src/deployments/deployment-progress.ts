@@ -4,10 +4,10 @@ import {
   countsAsHealthy,
   isKnownToServe,
   newEvaluation,
-  parseTimestampMs,
   presentGroup,
   rescheduleDecision,
 } from "@steppe/scheduler";
+import { parseTimestampMs } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,

@@ -1,5 +1,4 @@
-import { parseTimestampMs } from "@steppe/scheduler";
-import { timestampNs } from "@steppe/shared";
+import { parseTimestampMs, timestampNs } from "@steppe/shared";
 import {
   AllocClientStatus,
   type Allocation,

@@ -1,5 +1,4 @@
-import { parseTimestampMs } from "@steppe/scheduler";
-import { groupBy, timestampNs } from "@steppe/shared";
+import { groupBy, parseTimestampMs, timestampNs } from "@steppe/shared";
 import { childRunID, hasRunHistory, isUnrecorded, jobKey, type ReadView, type RunRecord } from "@steppe/state";
 import {
   AllocClientStatus,

@@ -1,10 +1,9 @@
-import { MonotonicDeadline, NS_PER_MS } from "@steppe/shared";
+import { MonotonicDeadline, NS_PER_MS, parseTimestampMs } from "@steppe/shared";
 import {
   allowsRescheduling,
   copiesOf,
   DisruptionBudget,
   isKnownToServe,
-  parseTimestampMs,
   succeeds,
   withoutSilentCopies,
 } from "@steppe/scheduler";

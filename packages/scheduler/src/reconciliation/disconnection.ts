@@ -1,3 +1,4 @@
+import { parseTimestampMs } from "@steppe/shared";
 import { formatTimestamp } from "@steppe/state";
 import {
   type Allocation,
@@ -11,7 +12,6 @@ import {
   RUN_LIMIT_DESCRIPTION,
   serverTerminal,
 } from "@steppe/structs";
-import { parseTimestampMs } from "../timestamps.js";
 
 /**
  * Whether an allocation outlives the loss of its client's heartbeat, so that its node is disconnected rather than down.

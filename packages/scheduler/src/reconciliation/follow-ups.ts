@@ -1,4 +1,4 @@
-import { groupBy, NS_PER_MS, timestampNs } from "@steppe/shared";
+import { groupBy, NS_PER_MS, parseTimestampMs, timestampNs } from "@steppe/shared";
 import { jobKey } from "@steppe/state";
 import {
   type Allocation,
@@ -12,7 +12,6 @@ import {
 } from "@steppe/structs";
 import { delayedEvaluation } from "../evaluation-rows.js";
 import type { EvaluationRun } from "../evaluation-run.js";
-import { parseTimestampMs } from "../timestamps.js";
 
 /** Follow-ups that are due within this window share one evaluation. */
 const DELAY_WINDOW_MS = 5000;

@@ -1,9 +1,15 @@
 // A copy gets its verdict once. The servers judge and revert a Compose release only while its deployment runs, so that
 // deployment waits until a new copy that has crashed since its verdict has recovered.
 import { NS_PER_MS } from "@steppe/shared";
-import { type Allocation, findGroup, type Job, PresentHealth, reportedHealth, terminalStatus } from "@steppe/structs";
-
-import { parseTimestampMs } from "../timestamps.js";
+import {
+  type Allocation,
+  findGroup,
+  type Job,
+  PresentHealth,
+  reportedHealth,
+  restartAfterVerdictMs,
+  terminalStatus,
+} from "@steppe/structs";
 
 /** Counts from the crash, so it includes the next start. The release's rules then ask for 30 healthy seconds. */
 const RECOVERY_MS = 45_000;
@@ -21,12 +27,8 @@ export function recoveryEndMs(job: Job, allocs: readonly Allocation[], nowMs: nu
 }
 
 function ownEndMs(job: Job, alloc: Allocation, nowMs: number): number {
-  const verdictMs = parseTimestampMs(alloc.DeploymentStatus?.Timestamp ?? "");
-  const restartMs = Object.values(alloc.TaskStates ?? {}).reduce(
-    (latest, state) => Math.max(latest, parseTimestampMs(state?.LastRestart ?? "") ?? 0),
-    0,
-  );
-  if (verdictMs === undefined || restartMs <= verdictMs) return 0;
+  const restartMs = restartAfterVerdictMs(alloc);
+  if (restartMs === undefined) return 0;
   const { MinHealthyTime = 0, HealthyDeadline = 0 } = findGroup(job, alloc.TaskGroup)?.Update ?? {};
   const endMs = Math.ceil(restartMs + RECOVERY_MS + MinHealthyTime / NS_PER_MS);
   const limitMs = Math.ceil((alloc.CreateTime + HealthyDeadline) / NS_PER_MS + WAIT_MS_MAX);

@@ -1,4 +1,4 @@
-import { NS_PER_MS, timestampNs } from "@steppe/shared";
+import { NS_PER_MS, parseTimestampMs, timestampNs } from "@steppe/shared";
 import {
   AllocClientStatus,
   type Allocation,
@@ -12,7 +12,6 @@ import {
   type RescheduleTracker,
   wasEvicted,
 } from "@steppe/structs";
-import { parseTimestampMs } from "../timestamps.js";
 import { statusSinceMs } from "./disconnection.js";
 
 /** A reschedule that is due within this window happens now, not in a follow-up evaluation. */

@@ -1,4 +1,5 @@
 import type { Static } from "@sinclair/typebox";
+import { parseTimestampMs } from "@steppe/shared";
 import {
   always,
   bool,
@@ -108,3 +109,16 @@ export const DATABASE_WAIT_EVENT = "Waiting for Database";
 export const restartsOf = (allocation: {
   readonly TaskStates?: Readonly<Record<string, Pick<TaskState, "Restarts"> | null>> | null | undefined;
 }): number => Object.values(allocation.TaskStates ?? {}).reduce((sum, state) => sum + (state?.Restarts ?? 0), 0);
+
+/** The time of an allocation's last restart, if that came after its deployment's verdict on its health. */
+export function restartAfterVerdictMs(allocation: {
+  readonly DeploymentStatus?: { readonly Timestamp?: string | undefined } | null | undefined;
+  readonly TaskStates?: Readonly<Record<string, Pick<TaskState, "LastRestart"> | null>> | null | undefined;
+}): number | undefined {
+  const verdictMs = parseTimestampMs(allocation.DeploymentStatus?.Timestamp ?? "");
+  const restartMs = Object.values(allocation.TaskStates ?? {}).reduce(
+    (latest, state) => Math.max(latest, parseTimestampMs(state?.LastRestart ?? "") ?? -Infinity),
+    -Infinity,
+  );
+  return verdictMs !== undefined && restartMs > verdictMs ? restartMs : undefined;
+}

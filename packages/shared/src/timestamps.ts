@@ -1,6 +1,6 @@
 const RFC3339 = /^(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)(\.\d+)?(?:Z|([+-])(\d\d):(\d\d))$/;
 
-/** Parses an RFC 3339 timestamp to Unix milliseconds, or undefined. This package must not use `Date`. */
+/** Parses an RFC 3339 timestamp to Unix milliseconds, or undefined. The scheduler must not use `Date`. */
 export function parseTimestampMs(text: string): number | undefined {
   const match = RFC3339.exec(text);
   if (!match) return undefined;
