@@ -111,8 +111,17 @@ export function isGarbageEvaluation(view: ReadView, evaluation: Evaluation, run:
   return (
     evalTerminal(evaluation) &&
     olderThan(run, evaluation.ModifyTime, keptMs) &&
-    view.byIndex("allocations", "byEval", evaluation.ID).length === 0
+    view.byIndex("allocations", "byEval", evaluation.ID).length === 0 &&
+    !recordsCurrentDiskWait(view, evaluation)
   );
+}
+
+/** A wait for a sticky disk has no blocked evaluation, so the scheduler's last run is its only record. */
+function recordsCurrentDiskWait(view: ReadView, evaluation: Evaluation): boolean {
+  const { AwaitedDisks, Namespace, JobID, SnapshotIndex: ownIndex = 0 } = evaluation;
+  const key = jobKey(Namespace, JobID);
+  if (!AwaitedDisks || !view.get("jobs", key)) return false;
+  return view.byIndex("evaluations", "byJob", key).every(({ SnapshotIndex = 0 }) => SnapshotIndex <= ownIndex);
 }
 
 export function isGarbageDeployment(view: ReadView, deployment: Deployment, run: CollectionRun): boolean {

@@ -102,6 +102,21 @@ test.each([
   expect(awaitedDisks()).toEqual([]);
 });
 
+test("system gc keeps the record of a wait until the wait has ended", async () => {
+  const alloc = await failUnder("service", STICKY);
+  const records = () => [...cluster.server.state.scan("evaluations")].filter(({ AwaitedDisks }) => AwaitedDisks);
+  await cluster.server.ask("PUT", `/v1/allocation/${alloc.ID}/stop`);
+  await cluster.pass(70);
+  expect(records().length).toBeGreaterThan(1);
+  await cluster.loops.garbageCollector.collect(true);
+  expect(records()).toHaveLength(1);
+  expect(awaitedDisks()).toMatchObject([{ TaskGroup: "g", NodeID: A }]);
+  await setEngine(A, true);
+  await cluster.pass(2);
+  await cluster.loops.garbageCollector.collect(true);
+  expect(records()).toEqual([]);
+});
+
 test("a wait that a count of 0 has ended stays ended when its later evaluations are deleted", async () => {
   const alloc = await failUnder("service", STICKY);
   await cluster.server.ask("PUT", `/v1/allocation/${alloc.ID}/stop`);
