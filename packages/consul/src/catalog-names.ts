@@ -12,6 +12,9 @@ export const SERF_HEALTH = "serfHealth";
  */
 export const SILENT_OUTPUT = "Agent is silent";
 
+/** The output of that check, which is critical, for a node that is down and may still run the services of jobs. */
+export const NO_AGENT_OUTPUT = "Agent not live, but its machine responds";
+
 /** The IDs of the checks that stand for maintenance mode. The prefix is followed by the service's ID. */
 export const NODE_MAINTENANCE = "_node_maintenance";
 export const SERVICE_MAINTENANCE_PREFIX = "_service_maintenance:";

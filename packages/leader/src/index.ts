@@ -70,7 +70,7 @@ export { type Finding, ProblemTimeline, type RecordChanges } from "./problems/pr
 export { QuorumAlert } from "./problems/quorum-alert.js";
 export { BackupLoop, OPERATIONS_MAX } from "./backup/backup-loop.js";
 export { workOnNode } from "./backup/node-work.js";
-export { checkMachinesAreOff } from "./backup/old-machine.js";
+export { checkMachinesAreOff, withOwnMachine } from "./backup/old-machine.js";
 export { afterCancel, afterEnd, isRunning, nameInState, newOperation, savingOf } from "./backup/operation.js";
 export { stateIntervalMs } from "./backup/schedule.js";
 export {

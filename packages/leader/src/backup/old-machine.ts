@@ -1,5 +1,6 @@
 // A node is also silent when only its agent is stopped. Its database still takes writes, which a restore would lose.
 import type { ServerContext } from "@steppe/server-context";
+import type { ReadView } from "@steppe/state";
 import { type DynamicHostVolume, isUnresponsiveNode, type Node, sharesMachine } from "@steppe/structs";
 
 import { errors } from "./errors.js";
@@ -10,14 +11,19 @@ export async function checkMachinesAreOff(
   { state, duties }: Pick<ServerContext, "state" | "duties">,
   volumes: readonly Pick<DynamicHostVolume, "NodeID">[],
 ): Promise<void> {
-  // A restored cluster has the nodes of the original one, which may be meant to run on.
-  if (areBackupsSuspended(state)) return;
-  const isAddressReused = ({ HTTPAddr }: Node): boolean =>
-    [...state.scan("nodes")].some((other) => other.HTTPAddr === HTTPAddr && !isUnresponsiveNode(other));
-  const suspects = [...new Set(volumes.map(({ NodeID }) => NodeID))]
-    .flatMap((id) => state.get("nodes", id) ?? [])
-    .filter((node) => isUnresponsiveNode(node) && !sharesMachine(node) && !isAddressReused(node));
-  const responses = await Promise.all(suspects.map((node) => duties.machineResponds(node)));
+  const nodes = [...new Set(volumes.map(({ NodeID }) => NodeID))].flatMap((id) => state.get("nodes", id) ?? []);
+  const suspects = withOwnMachine(state, nodes.filter(isUnresponsiveNode));
+  const responses = await Promise.all(suspects.map((node) => duties.machineResponds(node, "any")));
   const running = suspects[responses.indexOf(true)];
   if (running) throw errors.machineResponds({ node: running.Name });
+}
+
+/** Those of the nodes at whose address only their own machine can respond. */
+export function withOwnMachine(view: ReadView, nodes: readonly Node[]): Node[] {
+  // A restored cluster has the nodes of the original one, which may be meant to run on.
+  if (nodes.length === 0 || areBackupsSuspended(view)) return [];
+  const ids = new Set(nodes.map(({ ID }) => ID));
+  const others = [...view.scan("nodes")].filter((node) => !ids.has(node.ID) && !isUnresponsiveNode(node));
+  const reused = new Set(others.map(({ HTTPAddr }) => HTTPAddr));
+  return nodes.filter((node) => !sharesMachine(node) && !reused.has(node.HTTPAddr));
 }

@@ -224,11 +224,11 @@ export class Heartbeats implements LeaderLoop {
     this.#deadlines.set(nodeID, Math.min(probeAtMs, downAtMs, silentAtMs > nowMs ? silentAtMs : Infinity) - nowMs);
   }
 
-  /** Whether a silent node's machine responds at any address. False if this leader cannot probe machines. */
-  async machineResponds(node: Node): Promise<boolean> {
+  /** Whether a silent node's machine responds. False if this leader cannot probe machines. */
+  async machineResponds(node: Node, address: "private" | "any"): Promise<boolean> {
     const { machines } = this.#options;
     if (!machines) return false;
-    const acceptsCallers = machines.acceptsCallers?.(node, PROBE_TIMEOUT_MS);
+    const acceptsCallers = address === "any" && machines.acceptsCallers?.(node, PROBE_TIMEOUT_MS);
     return (await machines.responds(node, PROBE_TIMEOUT_MS)) || (await acceptsCallers) === true;
   }
 

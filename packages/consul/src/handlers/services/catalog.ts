@@ -38,6 +38,7 @@ import {
   nodeIndex,
   requireFreeName,
   canReadCheck,
+  passSilentInstances,
   readableInstances,
   serviceIndex,
   canonicalNodeName,
@@ -226,7 +227,7 @@ function listHealth(view: ReadView, request: ParsedRequest, found: FoundInstance
   const { query } = request;
   const passing = query.has("passing") && query.get("passing") !== "false";
   const { rows, headers } = readableInstances(request, found);
-  const selected = rows
+  const selected = passSilentInstances(rows)
     .filter(({ service }) => tagFilter(query)(service.ServiceTags))
     .filter(nodeFilter(query, ({ node }) => node));
   const judged = selected.some(isOnSilentNode)

@@ -11,7 +11,13 @@ import { errors } from "../../errors.js";
 import type { Fields } from "../../fields.js";
 import { byDistance } from "./coordinates.js";
 import { type QueriedService, renderQuery, templatePattern } from "./query-templates.js";
-import { canReadInstance, failSilentInstances, instancesOf, type ServiceInstance } from "./service-instances.js";
+import {
+  canReadInstance,
+  failSilentInstances,
+  instancesOf,
+  passSilentInstances,
+  type ServiceInstance,
+} from "./service-instances.js";
 
 const PREFIX_TEMPLATE = "name_prefix_match";
 
@@ -181,7 +187,7 @@ export function executeQuery(
   const wanted = renderQuery(query, request.params.id, agent);
   const isWanted = ({ node, service, checks }: ServiceInstance): boolean =>
     matches({ nodeMeta: node.Meta, meta: service.ServiceMeta, tags: service.ServiceTags, checks }, wanted);
-  const all = instancesOf(view, wanted.Service).filter(isWanted);
+  const all = passSilentInstances(instancesOf(view, wanted.Service)).filter(isWanted);
   const { rows, headers } = filterByAcl({ ...request, identity }, all, canReadInstance);
   const found = failSilentInstances(rows).filter(isWanted);
   const near = request.query.get("near") ?? (wanted.Near === "_agent" ? agent : wanted.Near);

@@ -6,6 +6,7 @@ import {
   type CatalogNode,
   type CatalogService,
   CheckStatus,
+  isJobService,
   meshDestinationOf,
   ServiceKind,
 } from "@steppe/structs";
@@ -13,7 +14,7 @@ import {
 import { isNativePolicy } from "../../access/grants.js";
 import { type AclFiltered, type ConsulIdentity, filterByAcl } from "../../access/identity.js";
 import type { Permissions } from "../../access/permissions.js";
-import { isManaged, SERF_HEALTH, SILENT_OUTPUT } from "../../catalog-names.js";
+import { isManaged, NO_AGENT_OUTPUT, SERF_HEALTH, SILENT_OUTPUT } from "../../catalog-names.js";
 import { errors } from "../../errors.js";
 import { listIngressRoutes } from "../../mesh/ingress.js";
 
@@ -22,7 +23,7 @@ export interface ServiceInstance {
   readonly node: CatalogNode;
   readonly service: CatalogService;
   readonly checks: readonly CatalogCheck[];
-  /** The position in `checks` of the check which says that the node is silent, or -1. */
+  /** The position in `checks` of the check which says that the node is silent, or that only its agent is down. Else -1. */
   readonly silentCheck: number;
 }
 
@@ -78,7 +79,9 @@ function withNodes(view: ReadView, services: readonly CatalogService[]): Service
     const checks = view
       .byIndex("catalogChecks", "byNode", service.Node)
       .filter((check) => check.ServiceID === "" || check.ServiceID === service.ServiceID);
-    const silentCheck = checks.findIndex(({ CheckID, Output }) => CheckID === SERF_HEALTH && Output === SILENT_OUTPUT);
+    // The servers deregister a job's copy that must get no more calls. They know nothing of other services.
+    const outputs = isJobService(service.ServiceID) ? [SILENT_OUTPUT, NO_AGENT_OUTPUT] : [SILENT_OUTPUT];
+    const silentCheck = checks.findIndex(({ CheckID, Output }) => CheckID === SERF_HEALTH && outputs.includes(Output));
     instances.push({ node, service, checks, silentCheck });
   }
   return instances;
@@ -95,13 +98,17 @@ export const isPassing = ({ checks }: ServiceInstance): boolean =>
  */
 export function failSilentInstances(selected: ServiceInstance[]): ServiceInstance[] {
   if (!selected.some((one) => !isOnSilentNode(one) && isPassing(one))) return selected;
-  return selected.map((one) => ({
-    ...one,
-    checks: one.checks.map((check, at) =>
-      at === one.silentCheck ? { ...check, Status: CheckStatus.critical } : check,
-    ),
-  }));
+  return selected.map((one) => withSilentStatus(one, CheckStatus.critical));
 }
+
+/** Lets the instances on nodes without an agent pass, so that they are selected like those on silent nodes. */
+export const passSilentInstances = (instances: readonly ServiceInstance[]): ServiceInstance[] =>
+  instances.map((one) => withSilentStatus(one, CheckStatus.passing));
+
+const withSilentStatus = (one: ServiceInstance, Status: string): ServiceInstance =>
+  isOnSilentNode(one)
+    ? { ...one, checks: one.checks.map((check, at) => (at === one.silentCheck ? { ...check, Status } : check)) }
+    : one;
 
 /** Finds a node by name, ignoring case. An exact match wins. */
 function nodeNamed(view: ReadView, name: string): CatalogNode | undefined {

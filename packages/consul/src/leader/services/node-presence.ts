@@ -1,4 +1,4 @@
-import { type LoopQueue, type Pace, type Reconciler, TICK } from "@steppe/leader";
+import { type LoopQueue, type Pace, type Reconciler, TICK, withOwnMachine } from "@steppe/leader";
 import type { Member } from "@steppe/peers";
 import type { ServerContext } from "@steppe/server-context";
 import {
@@ -18,13 +18,30 @@ import {
   NodeStatus,
 } from "@steppe/structs";
 
-import { CONSUL_SERVICE, isManaged, MANAGED, SERF_HEALTH, SILENT_OUTPUT } from "../../catalog-names.js";
+import {
+  CONSUL_SERVICE,
+  isManaged,
+  MANAGED,
+  NO_AGENT_OUTPUT,
+  SERF_HEALTH,
+  SILENT_OUTPUT,
+} from "../../catalog-names.js";
 import { hostOf, nodeNameOf, portOf } from "../../handlers/members.js";
+import { MachineProbes } from "./machine-probes.js";
 
 const INTERVAL_MS = 1000;
 
+type Liveness = Pick<CatalogCheck, "Status" | "Output">;
+
+const LIVENESS = {
+  alive: { Status: CheckStatus.passing, Output: "Agent alive and reachable" },
+  silent: { Status: CheckStatus.passing, Output: SILENT_OUTPUT },
+  noAgent: { Status: CheckStatus.critical, Output: NO_AGENT_OUTPUT },
+  failed: { Status: CheckStatus.critical, Output: "Agent not live or unreachable" },
+} satisfies Record<string, Liveness>;
+
 /** The part of the server context that the loops of the catalog use. */
-export type CatalogContext = Pick<ServerContext, "state" | "clock" | "propose"> & {
+export type CatalogContext = Pick<ServerContext, "state" | "clock" | "propose" | "duties"> & {
   readonly config: Pick<ServerContext["config"], "region">;
   readonly members: Pick<ServerContext["members"], "members">;
 };
@@ -38,18 +55,26 @@ export class NodePresence implements Reconciler {
   readonly name = "catalog-nodes";
   readonly pace: Pace = { intervalMs: INTERVAL_MS };
   readonly #context: CatalogContext;
+  readonly #probes: MachineProbes;
 
   constructor(context: CatalogContext) {
     this.#context = context;
+    this.#probes = new MachineProbes(context);
   }
 
   start(queue: LoopQueue): void {
     queue.enqueue(TICK);
   }
 
+  stop(): void {
+    this.#probes.follow([]);
+  }
+
   async reconcile(): Promise<void> {
-    const wanted = this.#desiredRegistrations();
     const { state, clock, propose } = this.#context;
+    const unconfirmed = [...state.scan("nodes")].filter((node) => hasUnconfirmedServices(state, node));
+    this.#probes.follow(withOwnMachine(state, unconfirmed));
+    const wanted = this.#desiredRegistrations();
     const registrations = [...wanted.values()].filter((registration) => !isInCatalog(state, registration));
     if (registrations.length > 0) await propose("catalogRegister", { registrations, nowMs: clock.nowMs() });
     await this.#removeDeparted(wanted);
@@ -80,7 +105,7 @@ export class NodePresence implements Reconciler {
       // A reinstalled machine has the name of its old node, which is down and must not end the new one's sessions.
       if (node.Status === NodeStatus.ready && !(isSilentNode(node) && ready.has(node.Name))) ready.add(node.Name);
       else if (ready.has(node.Name)) continue;
-      wanted.set(node.Name, registrationOfNode(node, config.region));
+      wanted.set(node.Name, registration(catalogNodeOf(node, config.region), this.#livenessOf(node)));
     }
     for (const member of members.members()) {
       if (member.region !== config.region || member.status === "left") continue;
@@ -89,7 +114,20 @@ export class NodePresence implements Reconciler {
     }
     return wanted;
   }
+
+  #livenessOf(node: Node): Liveness {
+    if (node.Status === NodeStatus.ready) return isSilentNode(node) ? LIVENESS.silent : LIVENESS.alive;
+    // A new leader keeps the verdict of the last one until it has its own.
+    const stored = this.#context.state.get("catalogChecks", checkKey(node.Name, SERF_HEALTH));
+    const responds = this.#probes.responds(node.ID) ?? (stored && stored.Output !== LIVENESS.failed.Output);
+    return responds ? LIVENESS.noAgent : LIVENESS.failed;
+  }
 }
+
+/** A silent node counts too, so that the verdict on its machine is there when it goes down. */
+const hasUnconfirmedServices = (state: ReadView, node: Node): boolean =>
+  (node.Status !== NodeStatus.ready || isSilentNode(node)) &&
+  state.byIndex("serviceRegistrations", "byNode", node.ID).length > 0;
 
 /**
  * Whether the catalog matches a registration. The state is read each time instead of remembering earlier writes,
@@ -127,18 +165,14 @@ function registrationOfMember(member: Member, region: string): CatalogRegistrati
     CreateIndex: 0,
     ModifyIndex: 0,
   };
-  return { ...registration(node, member.status === "alive"), service };
-}
-
-function registrationOfNode(node: Node, region: string): CatalogRegistration {
-  return registration(catalogNodeOf(node, region), node.Status === NodeStatus.ready, isSilentNode(node));
+  return { ...registration(node, member.status === "alive" ? LIVENESS.alive : LIVENESS.failed), service };
 }
 
 /** A node agent as the catalog shows it. */
 export const catalogNodeOf = (node: Node, region: string): CatalogNode =>
   managedNode(node.Name, node.ID, hostOf(node.HTTPAddr), region);
 
-function registration(node: CatalogNode, alive: boolean, isSilent = false): CatalogRegistration {
+function registration(node: CatalogNode, { Status, Output }: Liveness): CatalogRegistration {
   const name = node.Node;
   const check: CatalogCheck = {
     Node: name,
@@ -147,8 +181,8 @@ function registration(node: CatalogNode, alive: boolean, isSilent = false): Cata
     Notes: "",
     ServiceID: "",
     ServiceName: "",
-    Status: alive ? CheckStatus.passing : CheckStatus.critical,
-    Output: isSilent ? SILENT_OUTPUT : alive ? "Agent alive and reachable" : "Agent not live or unreachable",
+    Status,
+    Output,
     ServiceTags: [],
     Type: "",
     Interval: "",

@@ -1,7 +1,8 @@
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
-import { StateStore } from "@steppe/state";
+import { checkKey, StateStore } from "@steppe/state";
 
 import { uuid } from "../../../../nomad/test/handlers/fixture.js";
+import { addWorker } from "../../../../nomad/test/handlers/scheduling.js";
 import { until } from "../../../../../test/support/until.js";
 import { TestConsul } from "../../fixture.js";
 
@@ -92,4 +93,52 @@ test("a silent node's instances fail while a selected other one passes, and its 
 
   setSilent(false);
   await until(async () => (await passing()).length === 2);
+});
+
+test("a job's instance on a node without an agent passes while its machine responds, and no other does", async () => {
+  const nodeID = uuid("a");
+  let responds = true;
+  consul.server.context.duties.machineResponds = (_, address) => Promise.resolve(responds || address === "any");
+  await addWorker(consul.server, nodeID, { Name: "n1", HTTPAddr: "10.0.0.1:4646" });
+  await until(() => consul.server.state.get("catalogChecks", checkKey("n1", "serfHealth")) !== undefined);
+  const service = {
+    ...{ ID: "_nomad-task-1", ServiceName: "db", Namespace: "default", NodeID: nodeID, Datacenter: "dc1" },
+    ...{ JobID: "db", AllocID: uuid("b"), Tags: [], Address: "10.0.0.1", Port: 80, CreateIndex: 0, ModifyIndex: 0 },
+  };
+  consul.server.apply("servicesUpdate", { nodeID, upserts: [service], deletes: [] });
+  const passing = async (name = "db") =>
+    (await consul.json<{ Node: { Node: string } }[]>("GET", `/v1/health/service/${name}?passing`)).map(
+      (one) => one.Node.Node,
+    );
+  await until(async () => (await passing()).length === 1);
+  const register = (Node: string, Service: string) =>
+    consul.json("PUT", "/v1/catalog/register", {
+      Node,
+      Address: "10.0.0.9",
+      SkipNodeUpdate: true,
+      Service: { Service },
+    });
+  await register("n1", "cache");
+  const session = await consul.json<{ ID: string }>("PUT", "/v1/session/create", { Node: "n1" });
+  const query = await consul.json<{ ID: string }>("POST", "/v1/query", { Service: { Service: "db" } });
+  const serfHealth = async () => (await consul.json<{ Status: string }[]>("GET", "/v1/health/node/n1"))[0];
+
+  consul.server.apply("nodeStatusUpdate", { nodeID, status: "disconnected", nowMs: Date.now(), evaluations: [] });
+  await until(async () => (await serfHealth()).Status === "critical");
+  expect(await serfHealth()).toMatchObject({ Output: "Agent not live, but its machine responds" });
+  expect(await passing()).toEqual(["n1"]);
+  expect(await consul.json("GET", `/v1/query/${query.ID}/execute`)).toMatchObject({
+    Nodes: [{ Node: { Node: "n1" } }],
+  });
+  expect(await passing("cache")).toEqual([]);
+  expect(await consul.json("GET", `/v1/session/info/${session.ID}`)).toEqual([]);
+
+  await register("other", "db");
+  expect(await passing()).toEqual(["other"]);
+  await consul.json("PUT", "/v1/catalog/deregister", { Node: "other" });
+  expect(await passing()).toEqual(["n1"]);
+
+  responds = false;
+  await until(async () => (await passing()).length === 0);
+  expect(await serfHealth()).toMatchObject({ Output: "Agent not live or unreachable" });
 });

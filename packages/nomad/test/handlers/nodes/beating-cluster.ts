@@ -46,7 +46,7 @@ export class BeatingCluster {
     const { server } = cluster;
     server.context.config.settings = cluster.#settings;
     server.context.duties.heartbeat = (nodeID) => cluster.loops.heartbeats.beat(nodeID);
-    server.context.duties.machineResponds = (node) => cluster.loops.heartbeats.machineResponds(node);
+    server.context.duties.machineResponds = (...args) => cluster.loops.heartbeats.machineResponds(...args);
     server.context.duties.returnNode = (nodeID, write) => cluster.loops.applier.nodeReturns.run(nodeID, write);
     server.apply("metaSet", { key: LOG_VERSIONS_KEY, value: { self: logVersion } });
     cluster.elect();

@@ -102,7 +102,7 @@ export function makeContext(parts: ContextParts): {
     metrics: { increment: ignore, gauge: ignore, sample: ignore, summary: absent, prometheus: absent },
     duties: {
       heartbeat: (nodeID) => loops.heartbeats.beat(nodeID),
-      machineResponds: (node) => loops.heartbeats.machineResponds(node),
+      machineResponds: (node, address) => loops.heartbeats.machineResponds(node, address),
       returnNode: (nodeID, write) => loops.applier.nodeReturns.run(nodeID, write),
       timeForLockMs: (namespace, path) => loops.variableLocks.timeForLockMs(namespace, path),
       renewLock: (namespace, path) => loops.variableLocks.renew(namespace, path),
