@@ -87,7 +87,7 @@ export {
   backupSetOf,
   backupSetsIn,
   firstIdOf,
-  groupsOfVolume,
+  groupsNeeding,
   isCovered,
   lastBackupOf,
   nodeNameOf,

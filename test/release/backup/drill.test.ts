@@ -143,6 +143,9 @@ unlessMissing(missingForMachines ?? missingForImages ?? missingPrograms("restic"
     await expect(type("steppe backup restore shop -node server-3")).rejects.toThrow(
       /The backup is \d+ \w+ old.*-old-node-is-off/s,
     );
+    await type("docker rmi -f postgres:15", "server-3");
+    await expect(restore()).rejects.toThrow(/server-3 cannot pull postgres:15.*again with -node server-1/s);
+    await shell(`${cluster.desk.enter} cat images.tar | ${cluster.machine("server-3").enter} docker load`);
     await follow("When a machine is lost");
     await write("server-3", 12);
     await cluster.machine("server-2").powerOn();

@@ -14,11 +14,12 @@ import {
   savingOf,
   type StepResult,
 } from "./operation.js";
+import { pullImages } from "./pull-step.js";
 import { checkRepository, expireBackups, recordBackup, saveClusterState, saveVolumes } from "./saving-steps.js";
 import { dueWork, unusedRows } from "./schedule.js";
 import { areBackupsSuspended, backupSettingsOf, backupStorageOf } from "./settings.js";
 import type { StepRun } from "./step-run.js";
-import { awaitActivation, checkSwitch, fillVolumes, pullImages, saveForMove, stopUsers } from "./switching-steps.js";
+import { awaitActivation, checkSwitch, fillVolumes, saveForMove, stopUsers } from "./switching-steps.js";
 import { volumeSets } from "./volume-sets.js";
 
 /** The most operations that users can have running. */

@@ -25,4 +25,8 @@ export const errors = defineErrors({
   },
   keysNotSealed: { message: "the key file would not open the root keys: see `steppe operator recovery-key status`" },
   imageMissing: { message: "node {node} cannot pull {image}: {reason}" },
+  imageElsewhere: {
+    message:
+      "node {node} cannot pull {image}: {reason}. Node {other} has that image: run the command again with -node {other}",
+  },
 });

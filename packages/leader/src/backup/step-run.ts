@@ -8,7 +8,7 @@ import { workOnNode } from "./node-work.js";
 import type { RunningSet } from "./operation.js";
 import { backupSecretsOf } from "./settings.js";
 
-const POLL_MS = 100;
+export const POLL_MS = 100;
 
 /** One attempt at the recorded step of an operation. */
 export interface StepRun {

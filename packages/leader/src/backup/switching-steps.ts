@@ -1,5 +1,5 @@
 // The steps that fill new volumes, and take the old ones from their users.
-import { instanceAt, registryLoginOf, type ServerContext } from "@steppe/server-context";
+import { instanceAt, type ServerContext } from "@steppe/server-context";
 import { groupBy } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
 import {
@@ -15,14 +15,12 @@ import {
   HostVolumeState,
   isUnresponsiveNode,
   NodeEligibility,
-  type NodeImage,
   nodeVolume,
   serverTerminal,
 } from "@steppe/structs";
 
 import { moveAllocations, withoutDelay } from "../allocations/move-allocations.js";
 import { errors } from "./errors.js";
-import { requestOfNode } from "./node-work.js";
 import { checkMachinesAreOff } from "./old-machine.js";
 import { sourcesOf, type StepResult, volumeOf } from "./operation.js";
 import { saveVolumes } from "./saving-steps.js";
@@ -30,7 +28,6 @@ import { runTask, type StepRun, waitUntilClear } from "./step-run.js";
 import { allocationsOfVolume, groupsOfVolume, nodeNameOf } from "./volume-sets.js";
 
 const WAIT_MS = 120_000;
-const PULL_MS_MAX = 30 * 60_000;
 
 export function isNodeSilent(view: ReadView, id: string): boolean {
   const node = view.get("nodes", id);
@@ -42,50 +39,12 @@ const countsAsOff = ({ context, row }: StepRun, nodeID: string): boolean =>
   row.Operation.Request?.OldNodeIsOff === true && isNodeSilent(context.state, nodeID);
 
 /** The allocations that may have the old volumes. Those on a node that is off count until the scheduler stops them. */
-function usersOf(run: StepRun): Allocation[] {
+export function usersOf(run: StepRun): Allocation[] {
   const { state } = run.context;
   const all = new Set(sourcesOf(state, run.row.Operation).flatMap((volume) => allocationsOfVolume(state, volume)));
   return [...all].filter(
     (alloc) => !clientTerminal(alloc) && !(countsAsOff(run, alloc.NodeID) && serverTerminal(alloc)),
   );
-}
-
-/**
- * A missing image fails a move or a restore while the tasks still run. One that needs a task's values is left to that
- * task. After the loss of a node nothing runs, and the data has to return before a release can correct the image.
- */
-export async function pullImages(run: StepRun): Promise<StepResult> {
-  const {
-    context,
-    row: { Operation },
-  } = run;
-  const targets = new Set(Operation.Transfers.map((each) => volumeOf(context.state, each, "TargetID").NodeID));
-  const [nodeID = ""] = targets;
-  const moving = usersOf(run).filter(({ NodeID }) => !targets.has(NodeID) && !isNodeSilent(context.state, NodeID));
-  const tasks = new Set(moving.flatMap(({ Job, TaskGroup }) => findGroup(Job, TaskGroup)?.Tasks ?? []));
-  for (const { Driver, Config } of Operation.Request?.Force ? [] : tasks) {
-    const { image, image_digests: Digests = [], auth, load } = Config ?? {};
-    if (Driver !== "docker" || typeof image !== "string" || image.includes("${") || auth || load) continue;
-    run.report(`Pulling ${image}`);
-    const Login = registryLoginOf(context, run.row.Namespace, image);
-    const NamespaceIndex = context.state.get("namespaces", run.row.Namespace)?.CreateIndex;
-    const request = {
-      url: "/v1/client/image-pull",
-      body: { Image: image, Digests, Login, Namespace: run.row.Namespace, NamespaceIndex, Attempt: Operation.ID },
-    };
-    await waitUntilClear(run, PULL_MS_MAX, async () => {
-      const { Status, Error: reason = "it takes too long" } = await requestOfNode<Partial<NodeImage>>(
-        context,
-        nodeID,
-        request,
-        run,
-      );
-      const error = errors.imageMissing({ node: nodeNameOf(context.state, nodeID), image, reason });
-      if (Status === "failed") throw error;
-      return Status === "pulling" ? error : undefined;
-    });
-  }
-  return {};
 }
 
 /** A move needs every volume. The first copy is `live`, and only saves time: the second one corrects it. */

@@ -1,4 +1,5 @@
 // Divides the dynamic host volumes into the sets that are saved and restored together.
+import type { VolumeMove } from "@steppe/scheduler";
 import { appendTo, compareTexts } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
@@ -9,6 +10,7 @@ import {
   groupVolumeUses,
   HostVolumeState,
   type Job,
+  JobStatus,
   JobType,
   PROJECT_META,
   type SavedVolume,
@@ -84,6 +86,25 @@ export function groupsOfVolume(
       return use ? { job, group, index, writes: !use.request.ReadOnly } : [];
     }),
   );
+}
+
+/** The groups that need the volumes, each once. */
+export function groupsNeeding(view: ReadView, volumes: readonly DynamicHostVolume[]): VolumeMove["users"] {
+  const users = volumes.flatMap((volume) =>
+    groupsOfVolume(view, volume)
+      .filter(
+        ({ job, group }) =>
+          !job.Stop && group.Count > 0 && (job.Type === JobType.service || job.Status !== JobStatus.dead),
+      )
+      .map(({ job, group, index }) => {
+        const own = allocationsOfVolume(view, volume).filter(
+          (alloc) => alloc.JobID === job.ID && alloc.TaskGroup === group.Name,
+        );
+        const copies = Math.min(group.Count, Math.max(1, new Set(own.map(({ Name }) => Name)).size));
+        return { job, group, index, copies: job.Type === JobType.batch ? 0 : copies };
+      }),
+  );
+  return [...new Map(users.map((user) => [JSON.stringify([user.job.ID, user.group.Name, user.index]), user])).values()];
 }
 
 /** A set is named after the project or job that uses its volumes. Without one, a volume stays in its last set. */

@@ -7,6 +7,7 @@ import {
   backupSetOf,
   backupSetsIn,
   checkMachinesAreOff,
+  groupsNeeding,
   isCovered,
   isRunning,
   newOperation,
@@ -38,7 +39,7 @@ import { errors as nomadErrors } from "../../errors.js";
 import { checkNameOwner, checkVolume } from "../volumes/host-volume-rules.js";
 import { errors, invalid, refused } from "./errors.js";
 import { chooseBackups, isNamed, selectVolumes, storedBackups } from "./selection.js";
-import { planTransfers, type TransferPlan, usersOf } from "./transfer-plan.js";
+import { planTransfers, type TransferPlan } from "./transfer-plan.js";
 
 const VOLUMES_MAX = 100;
 const TEXT_CHARACTERS_MAX = 512;
@@ -199,7 +200,8 @@ function describe(
     const target = view.get("hostVolumes", each.TargetID);
     return target ? { ...target, Namespace, Name: each.Name } : [];
   });
-  const services = Kind === "verify" ? [] : usersOf(view, targets).filter(({ job }) => job.Type !== JobType.batch);
+  const services =
+    Kind === "verify" ? [] : groupsNeeding(view, targets).filter(({ job }) => job.Type !== JobType.batch);
   return {
     ID,
     SetName: Name,

@@ -1,14 +1,14 @@
 // Decides what a restore, a move or a verification fills on which node, and refuses what would harm a job.
 import {
   allocationsOfVolume,
-  groupsOfVolume,
+  groupsNeeding,
   isCovered,
   isNodeSilent,
   minuteText,
   nameInState,
   nodeNameOf,
 } from "@steppe/leader";
-import { obstacleToMove, poolsClosedTo, type VolumeMove } from "@steppe/scheduler";
+import { obstacleToMove, poolsClosedTo } from "@steppe/scheduler";
 import type { ServerContext } from "@steppe/server-context";
 import { nowNs } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
@@ -18,7 +18,6 @@ import {
   type DynamicHostVolume,
   DynamicHostVolumeSchema,
   HostVolumeState,
-  JobStatus,
   JobType,
   type Node,
   NodeEligibility,
@@ -184,7 +183,7 @@ function checkMove(
       `node ${nodeNameOf(state, silent.NodeID)} does not respond. If it is lost, use \`steppe backup restore\``,
     );
   if (request.Force || volumes.length === 0) return;
-  const users = usersOf(state, volumes);
+  const users = groupsNeeding(state, volumes);
   const formerNodeIDs = volumes.flatMap(({ NodeID, FormerNodeIDs }) => [NodeID, ...(FormerNodeIDs ?? [])]);
   const batch = volumes
     .flatMap((volume) => allocationsOfVolume(state, volume))
@@ -198,23 +197,4 @@ function checkMove(
     obstacleToMove(state, { node, names: all.map(({ name }) => name), formerNodeIDs, users }, random),
   ].filter(Boolean);
   if (obstacle) throw refused(`${obstacle}. Change that, or add -force`);
-}
-
-/** The groups that need the volumes, each once. */
-export function usersOf(view: ReadView, volumes: readonly DynamicHostVolume[]): VolumeMove["users"] {
-  const users = volumes.flatMap((volume) =>
-    groupsOfVolume(view, volume)
-      .filter(
-        ({ job, group }) =>
-          !job.Stop && group.Count > 0 && (job.Type === JobType.service || job.Status !== JobStatus.dead),
-      )
-      .map(({ job, group, index }) => {
-        const own = allocationsOfVolume(view, volume).filter(
-          (alloc) => alloc.JobID === job.ID && alloc.TaskGroup === group.Name,
-        );
-        const copies = Math.min(group.Count, Math.max(1, new Set(own.map(({ Name }) => Name)).size));
-        return { job, group, index, copies: job.Type === JobType.batch ? 0 : copies };
-      }),
-  );
-  return [...new Map(users.map((user) => [JSON.stringify([user.job.ID, user.group.Name, user.index]), user])).values()];
 }

@@ -1,0 +1,117 @@
+// Has the new node pull the images of the volumes' users, so that no data goes to a node on which they cannot start.
+import { obstacleToMove } from "@steppe/scheduler";
+import { registryLoginOf } from "@steppe/server-context";
+import { pause } from "@steppe/shared";
+import {
+  type DynamicHostVolume,
+  findGroup,
+  isUnresponsiveNode,
+  type Node,
+  NodeEligibility,
+  type NodeImage,
+  type Task,
+} from "@steppe/structs";
+
+import { errors } from "./errors.js";
+import { requestOfNode } from "./node-work.js";
+import { sourcesOf, type StepResult, volumeOf } from "./operation.js";
+import { POLL_MS, type StepRun } from "./step-run.js";
+import { isNodeSilent, usersOf } from "./switching-steps.js";
+import { groupsNeeding, nodeNameOf } from "./volume-sets.js";
+
+const PULL_MS_MAX = 30 * 60_000;
+/** The service is down meanwhile, and the task pulls its image anyway. */
+const PULL_AFTER_LOSS_MS_MAX = 120_000;
+const OTHER_NODES_MAX = 3;
+
+interface MissingImage {
+  readonly image: string;
+  /** Undefined if the pull has not ended in time. */
+  readonly reason: string | undefined;
+}
+
+/** A missing image fails a move or a restore while the tasks still run. */
+export async function pullImages(run: StepRun): Promise<StepResult> {
+  const { state } = run.context;
+  const { Operation } = run.row;
+  if (Operation.Request?.Force) return {};
+  const targets = new Set(Operation.Transfers.map((each) => volumeOf(state, each, "TargetID").NodeID));
+  const [nodeID = ""] = targets;
+  const moving = usersOf(run).filter(({ NodeID }) => !targets.has(NodeID) && !isNodeSilent(state, NodeID));
+  const tasks = moving.flatMap(({ Job, TaskGroup }) => findGroup(Job, TaskGroup)?.Tasks ?? []);
+  for await (const { image, reason = "it takes too long" } of missingImages(run, nodeID, tasks, PULL_MS_MAX))
+    throw errors.imageMissing({ node: nodeNameOf(state, nodeID), image, reason });
+  const lost = sourcesOf(state, Operation).filter(({ NodeID }) => !targets.has(NodeID) && isNodeSilent(state, NodeID));
+  await pullAfterLoss(run, nodeID, lost);
+  return {};
+}
+
+/**
+ * Fails only for a node that lacks just a part of these images, or none, so that two nodes never name each other.
+ * Otherwise the data has to return before a release can correct the image.
+ */
+async function pullAfterLoss(run: StepRun, nodeID: string, volumes: readonly DynamicHostVolume[]): Promise<void> {
+  const { state } = run.context;
+  const tasks = groupsNeeding(state, volumes).flatMap(({ group }) => group.Tasks);
+  const missingOn = async (id: string): Promise<Map<string, string | undefined>> => {
+    const reasons = new Map<string, string | undefined>();
+    for await (const { image, reason } of missingImages(run, id, tasks, PULL_AFTER_LOSS_MS_MAX))
+      reasons.set(image, reason);
+    return reasons;
+  };
+  const failed = new Map([...(await missingOn(nodeID))].filter(([, reason]) => reason !== undefined));
+  if (failed.size === 0) return;
+  const others = otherNodesFor(run, nodeID, volumes);
+  const results = await Promise.all(others.map(({ ID }) => missingOn(ID).catch(() => failed)));
+  run.signal.throwIfAborted();
+  for (const [at, missing] of results.entries()) {
+    const [image, reason = ""] = [...failed].find(([name]) => !missing.has(name)) ?? [];
+    if (image === undefined || [...missing.keys()].some((name) => !failed.has(name))) continue;
+    throw errors.imageElsewhere({ node: nodeNameOf(state, nodeID), image, reason, other: others[at]?.Name ?? "" });
+  }
+}
+
+/** Some nodes to which the same restore would not be refused. */
+function otherNodesFor({ context, row }: StepRun, nodeID: string, volumes: readonly DynamicHostVolume[]): Node[] {
+  const { state, random } = context;
+  const move = {
+    names: row.Operation.Transfers.map(({ Name }) => Name),
+    formerNodeIDs: volumes.flatMap(({ NodeID, FormerNodeIDs }) => [NodeID, ...(FormerNodeIDs ?? [])]),
+    users: groupsNeeding(state, volumes),
+  };
+  const found: Node[] = [];
+  for (const node of state.scan("nodes")) {
+    const isOpen = !isUnresponsiveNode(node) && node.SchedulingEligibility === NodeEligibility.eligible;
+    if (node.ID !== nodeID && isOpen && !obstacleToMove(state, { ...move, node }, random)) found.push(node);
+    if (found.length === OTHER_NODES_MAX) break;
+  }
+  return found;
+}
+
+/** The images that the node does not get. One that needs a task's values is left to that task. */
+async function* missingImages(
+  run: StepRun,
+  nodeID: string,
+  tasks: readonly Task[],
+  limitMs: number,
+): AsyncGenerator<MissingImage> {
+  const { context, row } = run;
+  const { Namespace } = row;
+  for (const { Driver, Config } of new Set(tasks)) {
+    const { image, image_digests: Digests = [], auth, load } = Config ?? {};
+    if (Driver !== "docker" || typeof image !== "string" || image.includes("${") || auth || load) continue;
+    run.report(`Pulling ${image}`);
+    const Login = registryLoginOf(context, Namespace, image);
+    const NamespaceIndex = context.state.get("namespaces", Namespace)?.CreateIndex;
+    const body = { Image: image, Digests, Login, Namespace, NamespaceIndex, Attempt: row.Operation.ID };
+    const endMs = context.clock.monotonicMs() + limitMs;
+    let pull: Partial<NodeImage>;
+    for (;;) {
+      pull = await requestOfNode<Partial<NodeImage>>(context, nodeID, { url: "/v1/client/image-pull", body }, run);
+      if (pull.Status !== "pulling" || context.clock.monotonicMs() >= endMs) break;
+      await pause(context.clock, POLL_MS, run.signal);
+    }
+    if (pull.Status === "failed") yield { image, reason: pull.Error ?? "" };
+    else if (pull.Status === "pulling") yield { image, reason: undefined };
+  }
+}
