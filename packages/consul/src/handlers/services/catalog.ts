@@ -227,7 +227,7 @@ function listHealth(view: ReadView, request: ParsedRequest, found: FoundInstance
   const { query } = request;
   const passing = query.has("passing") && query.get("passing") !== "false";
   const { rows, headers } = readableInstances(request, found);
-  const selected = passSilentInstances(rows)
+  const selected = (found.hasFailover ? rows : passSilentInstances(rows))
     .filter(({ service }) => tagFilter(query)(service.ServiceTags))
     .filter(nodeFilter(query, ({ node }) => node));
   const judged = selected.some(isOnSilentNode)

@@ -187,7 +187,9 @@ export function executeQuery(
   const wanted = renderQuery(query, request.params.id, agent);
   const isWanted = ({ node, service, checks }: ServiceInstance): boolean =>
     matches({ nodeMeta: node.Meta, meta: service.ServiceMeta, tags: service.ServiceTags, checks }, wanted);
-  const all = passSilentInstances(instancesOf(view, wanted.Service)).filter(isWanted);
+  const hasFailover = wanted.Failover.NearestN > 0 || wanted.Failover.Datacenters.length > 0;
+  const registered = instancesOf(view, wanted.Service);
+  const all = (hasFailover ? registered : passSilentInstances(registered)).filter(isWanted);
   const { rows, headers } = filterByAcl({ ...request, identity }, all, canReadInstance);
   const found = failSilentInstances(rows).filter(isWanted);
   const near = request.query.get("near") ?? (wanted.Near === "_agent" ? agent : wanted.Near);

@@ -1,13 +1,17 @@
 import type { ParsedRequest } from "@steppe/pipeline";
-import { caselessName, checkKey, nodeSubject, type ReadView, serviceSubject } from "@steppe/state";
+import { caselessName, checkKey, configEntryKey, nodeSubject, type ReadView, serviceSubject } from "@steppe/state";
 import { isUUID } from "@steppe/shared";
 import {
+  allocationIDOf,
   type CatalogCheck,
   type CatalogNode,
   type CatalogService,
   CheckStatus,
+  disconnectPolicy,
   isJobService,
   meshDestinationOf,
+  RESOLVER_KIND,
+  type ResolverEntry,
   ServiceKind,
 } from "@steppe/structs";
 
@@ -23,7 +27,7 @@ export interface ServiceInstance {
   readonly node: CatalogNode;
   readonly service: CatalogService;
   readonly checks: readonly CatalogCheck[];
-  /** The position in `checks` of the check which says that the node is silent, or that only its agent is down. Else -1. */
+  /** The position in `checks` of the check which says that the node is silent or only lacks its agent, or -1. */
   readonly silentCheck: number;
 }
 
@@ -41,6 +45,7 @@ export interface FoundInstances {
   readonly index: number;
   /** They are the ends of mesh connections, whose addresses a native service needs. */
   readonly inMesh?: true;
+  readonly hasFailover?: boolean;
 }
 
 export const plainInstances = (view: ReadView, name: string): FoundInstances => ({
@@ -55,7 +60,8 @@ export function meshInstances(view: ReadView, name: string): FoundInstances {
   let index = view.valueIndex("catalogServices", "byDestination", destination);
   for (const own of new Set(services.map(({ ServiceName }) => ServiceName)))
     index = Math.max(index, serviceIndex(view, own));
-  return { instances: withNodes(view, services), index, inMesh: true };
+  const resolver = view.get("configEntries", configEntryKey(RESOLVER_KIND, name))?.Entry as ResolverEntry | undefined;
+  return { instances: withNodes(view, services), index, inMesh: true, hasFailover: Boolean(resolver?.Failover) };
 }
 
 /** The gateways that lead to a service. Each has the port of its listener for that service. */
@@ -79,12 +85,18 @@ function withNodes(view: ReadView, services: readonly CatalogService[]): Service
     const checks = view
       .byIndex("catalogChecks", "byNode", service.Node)
       .filter((check) => check.ServiceID === "" || check.ServiceID === service.ServiceID);
-    // The servers deregister a job's copy that must get no more calls. They know nothing of other services.
-    const outputs = isJobService(service.ServiceID) ? [SILENT_OUTPUT, NO_AGENT_OUTPUT] : [SILENT_OUTPUT];
-    const silentCheck = checks.findIndex(({ CheckID, Output }) => CheckID === SERF_HEALTH && outputs.includes(Output));
+    const isSilence = (output: string): boolean =>
+      output === SILENT_OUTPUT || (output === NO_AGENT_OUTPUT && runsWithoutAgent(view, service));
+    const silentCheck = checks.findIndex(({ CheckID, Output }) => CheckID === SERF_HEALTH && isSilence(Output));
     instances.push({ node, service, checks, silentCheck });
   }
   return instances;
+}
+
+/** The servers deregister a job's copy that must get no more calls. They know nothing of other services. */
+function runsWithoutAgent(view: ReadView, { ServiceID }: CatalogService): boolean {
+  const alloc = isJobService(ServiceID) ? view.get("allocations", allocationIDOf(ServiceID)) : undefined;
+  return alloc !== undefined && disconnectPolicy(alloc).stopAfterMs === undefined;
 }
 
 export const isOnSilentNode = ({ silentCheck }: ServiceInstance): boolean => silentCheck >= 0;
@@ -101,7 +113,10 @@ export function failSilentInstances(selected: ServiceInstance[]): ServiceInstanc
   return selected.map((one) => withSilentStatus(one, CheckStatus.critical));
 }
 
-/** Lets the instances on nodes without an agent pass, so that they are selected like those on silent nodes. */
+/**
+ * Lets the instances on nodes without an agent pass, so that they are selected like those on silent nodes. Not for a
+ * caller with a failover: such an instance may have ended long ago, and would keep the failover from being used.
+ */
 export const passSilentInstances = (instances: readonly ServiceInstance[]): ServiceInstance[] =>
   instances.map((one) => withSilentStatus(one, CheckStatus.passing));
 
