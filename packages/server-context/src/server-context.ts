@@ -55,8 +55,11 @@ export interface ServerConfig {
 export interface LeaderLoopControls {
   /** Resets a node's heartbeat deadline. Returns the heartbeat TTL in milliseconds. */
   heartbeat(nodeID: string): number;
-  /** Whether the node's machine responds at its private address or at any, with or without an agent. */
-  machineResponds(node: Node, address: "private" | "any"): Promise<boolean>;
+  /**
+   * Whether the node's machine responds at its private address or at any, with or without an agent. A port of the
+   * private address has to accept the connection.
+   */
+  machineResponds(node: Node, address: "private" | "any" | { readonly port: number }): Promise<boolean>;
   /** Runs a write that may bring a node back, while no plan gives up the node's allocations. */
   returnNode<T>(nodeID: string, write: () => Promise<T>): Promise<T>;
   /** Resets the TTL of a variable's lock. */

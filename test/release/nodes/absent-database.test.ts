@@ -95,6 +95,17 @@ test("the clients of a database with a volume are served without its agent, and 
   };
   await owner.type("systemctl stop steppe");
   await expectServed("lost");
+  const inConsul = async (path: string) => cluster.request<unknown[]>(`/v1/health/${path}`, { via, port: 8500 });
+  await until(async () => (await inConsul("state/critical")).length > 0, "a critical serfHealth");
+  const expectPassing = (count: number) =>
+    until(async () => (await inConsul("service/db?passing")).length === count, `${count} passing in Consul`);
+  await expectPassing(1);
+  // Only the leader's probe of the agent's port is dropped, so the client's calls go on.
+  const rule = "INPUT -p tcp --dport 4646 -j DROP";
+  await owner.type(`iptables -I ${rule}`);
+  await expectPassing(0);
+  await owner.type(`iptables -D ${rule}`);
+  await expectPassing(1);
   expect(await via.type("steppe job why db 2>&1 || true")).toContain("start its agent");
   await owner.type("systemctl start steppe");
   await expectServed("running");

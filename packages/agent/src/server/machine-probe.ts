@@ -41,6 +41,13 @@ export const machineProbe = (
     const probe = (host: string): Promise<boolean> => probeMachine(host, HTTPS_PORT, timeoutMs, { mustAccept: true });
     return (await Promise.all(own.slice(0, PUBLIC_ADDRESSES_MAX).map(probe))).includes(true);
   },
+  acceptsAt: async ({ HTTPAddr }, port, timeoutMs) => {
+    try {
+      return await probeMachine(splitAddress(HTTPAddr).host, port, timeoutMs, { mustAccept: true });
+    } catch {
+      return false;
+    }
+  },
   serverSeenMs: ({ HTTPAddr }) => members.members().find(({ httpAddress }) => httpAddress === HTTPAddr)?.lastSeenMs,
   hasLeftRaft: ({ Attributes }) => {
     const machine = state.get("machines", Attributes[MACHINE_ATTRIBUTE] ?? "");

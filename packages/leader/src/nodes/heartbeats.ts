@@ -37,6 +37,8 @@ export interface MachineProbe {
   responds(node: Node, timeoutMs: number): Promise<boolean>;
   /** Whether its public address accepts HTTPS, as it can while its private network is down. Never rejects. */
   acceptsCallers?(node: Node, timeoutMs: number): Promise<boolean>;
+  /** Whether this port of its private address accepts a connection. Never rejects. */
+  acceptsAt?(node: Node, port: number, timeoutMs: number): Promise<boolean>;
   /** When gossip last heard from a server on that machine, on the monotonic clock. Undefined if it has none. */
   serverSeenMs(node: Node): number | undefined;
   /** Whether the machine's server is no member any more. A recovery without it has declared the machine lost. */
@@ -225,9 +227,10 @@ export class Heartbeats implements LeaderLoop {
   }
 
   /** Whether a silent node's machine responds. False if this leader cannot probe machines. */
-  async machineResponds(node: Node, address: "private" | "any"): Promise<boolean> {
+  async machineResponds(node: Node, address: "private" | "any" | { readonly port: number }): Promise<boolean> {
     const { machines } = this.#options;
     if (!machines) return false;
+    if (typeof address === "object") return (await machines.acceptsAt?.(node, address.port, PROBE_TIMEOUT_MS)) === true;
     const acceptsCallers = address === "any" && machines.acceptsCallers?.(node, PROBE_TIMEOUT_MS);
     return (await machines.responds(node, PROBE_TIMEOUT_MS)) || (await acceptsCallers) === true;
   }

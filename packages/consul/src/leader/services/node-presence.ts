@@ -67,13 +67,15 @@ export class NodePresence implements Reconciler {
   }
 
   stop(): void {
-    this.#probes.follow([]);
+    this.#probes.stop();
   }
 
   async reconcile(): Promise<void> {
     const { state, clock, propose } = this.#context;
     const unconfirmed = [...state.scan("nodes")].filter((node) => hasUnconfirmedServices(state, node));
-    this.#probes.follow(withOwnMachine(state, unconfirmed));
+    const lastVerdict = ({ Name }: Node): boolean =>
+      state.get("catalogChecks", checkKey(Name, SERF_HEALTH))?.Output !== LIVENESS.failed.Output;
+    this.#probes.follow(withOwnMachine(state, unconfirmed), lastVerdict);
     const wanted = this.#desiredRegistrations();
     const registrations = [...wanted.values()].filter((registration) => !isInCatalog(state, registration));
     if (registrations.length > 0) await propose("catalogRegister", { registrations, nowMs: clock.nowMs() });
@@ -117,10 +119,7 @@ export class NodePresence implements Reconciler {
 
   #livenessOf(node: Node): Liveness {
     if (node.Status === NodeStatus.ready) return isSilentNode(node) ? LIVENESS.silent : LIVENESS.alive;
-    // A new leader keeps the verdict of the last one until it has its own.
-    const stored = this.#context.state.get("catalogChecks", checkKey(node.Name, SERF_HEALTH));
-    const responds = this.#probes.responds(node.ID) ?? (stored && stored.Output !== LIVENESS.failed.Output);
-    return responds ? LIVENESS.noAgent : LIVENESS.failed;
+    return this.#probes.responds(node.ID) ? LIVENESS.noAgent : LIVENESS.failed;
   }
 }
 

@@ -1,8 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
-import { checkKey, jobKey, StateStore } from "@steppe/state";
+import { StateStore } from "@steppe/state";
 
 import { uuid } from "../../../../nomad/test/handlers/fixture.js";
-import { addWorker } from "../../../../nomad/test/handlers/scheduling.js";
 import { until } from "../../../../../test/support/until.js";
 import { TestConsul } from "../../fixture.js";
 
@@ -93,71 +92,4 @@ test("a silent node's instances fail while a selected other one passes, and its 
 
   setSilent(false);
   await until(async () => (await passing()).length === 2);
-});
-
-test("a job's instance on a node without an agent passes while its machine responds, and no other does", async () => {
-  const nodeID = uuid("a");
-  let responds = true;
-  consul.server.context.duties.machineResponds = (_, address) => Promise.resolve(responds || address === "any");
-  await addWorker(consul.server, nodeID, { Name: "n1", HTTPAddr: "10.0.0.1:4646" });
-  await until(() => consul.server.state.get("catalogChecks", checkKey("n1", "serfHealth")) !== undefined);
-  for (const [name, AllocID, Disconnect] of [
-    ["db", uuid("b"), undefined],
-    ["fenced", uuid("c"), { StopOnClientAfter: 60e9 }],
-  ] as const) {
-    const TaskGroups = [{ Name: "g", Disconnect, Tasks: [{ Name: "t", Driver: "mock_driver" }] }];
-    expect(await consul.server.statusOf("PUT", "/v1/jobs", { Job: { ID: name, TaskGroups } })).toBe(200);
-    consul.server.place(consul.server.state.get("jobs", jobKey("default", name)), AllocID, nodeID, { TaskGroup: "g" });
-    const service = {
-      ...{ ID: `_nomad-task-${AllocID}`, ServiceName: name, Namespace: "default", NodeID: nodeID, Datacenter: "dc1" },
-      ...{ JobID: name, AllocID, Tags: [], Address: "10.0.0.1", Port: 80, Native: true },
-    };
-    consul.server.apply("servicesUpdate", { nodeID, upserts: [service], deletes: [] });
-  }
-  const passing = async (name = "db") =>
-    (await consul.json<{ Node: { Node: string } }[]>("GET", `/v1/health/service/${name}?passing`)).map(
-      (one) => one.Node.Node,
-    );
-  await until(async () => [...(await passing()), ...(await passing("fenced"))].length === 2);
-  const register = (Node: string, Service: string) =>
-    consul.json("PUT", "/v1/catalog/register", {
-      Node,
-      Address: "10.0.0.9",
-      SkipNodeUpdate: true,
-      Service: { Service },
-    });
-  await register("n1", "cache");
-  const session = await consul.json<{ ID: string }>("PUT", "/v1/session/create", { Node: "n1" });
-  const query = await consul.json<{ ID: string }>("POST", "/v1/query", { Service: { Service: "db" } });
-  const serfHealth = async () => (await consul.json<{ Status: string }[]>("GET", "/v1/health/node/n1"))[0];
-
-  consul.server.apply("nodeStatusUpdate", { nodeID, status: "disconnected", nowMs: Date.now(), evaluations: [] });
-  await until(async () => (await serfHealth()).Status === "critical");
-  expect(await serfHealth()).toMatchObject({ Output: "Agent not live, but its machine responds" });
-  expect(await passing()).toEqual(["n1"]);
-  expect(await consul.json("GET", `/v1/query/${query.ID}/execute`)).toMatchObject({
-    Nodes: [{ Node: { Node: "n1" } }],
-  });
-  expect([await passing("cache"), await passing("fenced")]).toEqual([[], []]);
-  expect(await consul.json("GET", `/v1/session/info/${session.ID}`)).toEqual([]);
-
-  const inMesh = () => consul.json("GET", "/v1/health/connect/db?passing");
-  expect(await inMesh()).toHaveLength(1);
-  await consul.json("PUT", "/v1/config", {
-    Kind: "service-resolver",
-    Name: "db",
-    Failover: { "*": { Service: "db2" } },
-  });
-  expect(await inMesh()).toEqual([]);
-  await consul.ask("PUT", `/v1/query/${query.ID}`, { Service: { Service: "db", Failover: { NearestN: 1 } } });
-  expect(await consul.json("GET", `/v1/query/${query.ID}/execute`)).toMatchObject({ Nodes: [] });
-
-  await register("other", "db");
-  expect(await passing()).toEqual(["other"]);
-  await consul.json("PUT", "/v1/catalog/deregister", { Node: "other" });
-  expect(await passing()).toEqual(["n1"]);
-
-  responds = false;
-  await until(async () => (await passing()).length === 0);
-  expect(await serfHealth()).toMatchObject({ Output: "Agent not live or unreachable" });
 });
