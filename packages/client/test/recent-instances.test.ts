@@ -65,6 +65,7 @@ async function startClient(fields: object = {}) {
       await pass(1000);
     },
     register: (name: string, ...ports: number[]) => respond(name, ports).then(() => pass(1000)),
+    changes: () => task.changes,
     given: async () => [await readFile(path.join(directories.local, "out"), "utf8"), task.changes.length],
   };
 }
@@ -130,4 +131,14 @@ test.each([
   const { register, given } = await startClient(fields);
   await register("db");
   expect(await given()).toEqual(["web 2;", 1]);
+});
+
+test("only the change that lists a dropped service again says so", async () => {
+  const { register, pass, changes } = await startClient();
+  await register("db");
+  await pass(31_000);
+  await register("web", 3);
+  await register("db", 1);
+  await register("db", 1, 4);
+  expect(changes().map(({ addsService }) => addsService)).toEqual([undefined, undefined, true, undefined]);
 });

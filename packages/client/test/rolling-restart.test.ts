@@ -114,3 +114,12 @@ test("the old process's time to exit does not count towards healthy_deadline", a
   clock.advance(10_000);
   expect(task.state.RollingRestart.Status).toBe("done");
 });
+
+test.each([
+  ["has started without a service", [true, false], true],
+  ["still has the address from before the service's absence", [false, true], undefined],
+])("a copy that %s tells the leader whether it lacks that service", async (_, changes, expected) => {
+  const { task, change } = copy();
+  for (const addsService of changes) await change({ addsService });
+  expect([task.state.RollingRestart.Status, task.state.RollingRestart.LacksService]).toEqual(["waiting", expected]);
+});

@@ -59,19 +59,23 @@ export class RollingRestarts {
   }
 
   /** Called when a file or a secret of a task has changed. Returns false if the task is simply to restart now. */
-  requestFor(task: TaskRunner, { mode, reason, isUrgent, expiryMs }: TaskChange): boolean {
-    if (mode === "rolling") this.request(task, reason);
+  requestFor(task: TaskRunner, { mode, reason, isUrgent, expiryMs, addsService = false }: TaskChange): boolean {
+    if (mode === "rolling") this.request(task, reason, { addsService });
     else if (isUrgent || !this.#hasTurn(task)) return false;
     else {
       const nowMs = this.#options.clock.nowMs();
       const dueMs = expiryMs === undefined ? Infinity : dueBeforeExpiryMs(this.#owner, expiryMs, nowMs);
-      this.request(task, reason, { isRequired: true, dueMs });
+      this.request(task, reason, { isRequired: true, dueMs, addsService });
     }
     return true;
   }
 
   /** A request that is still waiting becomes part of the new one. */
-  request(task: TaskRunner, Reason: string, { allTasks = false, isRequired = false, dueMs = Infinity } = {}): void {
+  request(
+    task: TaskRunner,
+    Reason: string,
+    { allTasks = false, isRequired = false, dueMs = Infinity, addsService = false } = {},
+  ): void {
     const { State, StartedAt, RollingRestart: before } = task.state;
     if (StartedAt === null || task.dead) return;
     const known = [...this.#owner.tasks.values()].map(({ state }) => state.RollingRestart?.Request ?? 0);
@@ -83,6 +87,8 @@ export class RollingRestarts {
     if (isDown) this.#forgetHealth();
     const open = before?.Status === waiting ? before : undefined;
     const DueMs = Math.min(dueMs, open?.DueMs || Infinity);
+    // A process that still waits for an earlier restart has never seen the file that this change replaces.
+    const lacksService = open ? open.LacksService : addsService;
     const request = {
       Status: isDown ? restarting : waiting,
       Request,
@@ -90,6 +96,7 @@ export class RollingRestarts {
       OutdatedStart: StartedAt,
       ...((allTasks || open?.AllTasks) && { AllTasks: true }),
       ...((isRequired || open?.Required) && { Required: true }),
+      ...(lacksService && { LacksService: true }),
       ...(DueMs < Infinity && { DueMs }),
     };
     task.setRollingRestart(request, ...(isDown ? [] : [events.waitingForRollingRestart(Reason)]));

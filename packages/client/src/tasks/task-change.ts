@@ -12,6 +12,8 @@ export interface TaskChange {
   readonly delayMs?: number;
   /** The task cannot work until it restarts, so it waits for no other copy. */
   readonly isUrgent?: boolean;
+  /** The change lists instances of a service that had none. */
+  readonly addsService?: boolean;
   /** When a credential expires that the change replaces, by the wall clock. */
   readonly expiryMs?: number | undefined;
 }

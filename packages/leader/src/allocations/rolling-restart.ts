@@ -108,11 +108,20 @@ export function nextRestarts(
 const requiredRequest = (alloc: Allocation): RollingRestart | undefined =>
   restartRequests(alloc, waiting).find(({ Required }) => Required);
 
-/** Of required restarts, the oldest process goes first, or frequent changes would always restart the same copy. */
+const lacksService = (alloc: Allocation): boolean => restartRequests(alloc, waiting).some((one) => one.LacksService);
+
+/**
+ * A copy without a service's address goes first, because the others may be all that work. Of required restarts, the
+ * oldest process follows, or frequent changes would always restart the same copy.
+ */
 const inTurn = (asking: readonly Allocation[]): Allocation[] =>
   asking
-    .map((alloc) => ({ alloc, startMs: Date.parse(requiredRequest(alloc)?.OutdatedStart ?? "") || 0 }))
-    .sort((a, b) => a.startMs - b.startMs || a.alloc.CreateIndex - b.alloc.CreateIndex)
+    .map((alloc) => ({
+      alloc,
+      rank: lacksService(alloc) ? 0 : 1,
+      startMs: Date.parse(requiredRequest(alloc)?.OutdatedStart ?? "") || 0,
+    }))
+    .sort((a, b) => a.rank - b.rank || a.startMs - b.startMs || a.alloc.CreateIndex - b.alloc.CreateIndex)
     .map(({ alloc }) => alloc);
 
 /**

@@ -80,3 +80,9 @@ test("begins with the oldest process", async () => {
   copies.forEach((copy, at) => ask([copy], { OutdatedStart: `2027-01-0${9 - at}T00:00:00Z` }));
   expect((await granted()).map(({ ID }) => ID)).toEqual([copies[2]!.ID]);
 });
+
+test("begins with a copy that lacks a service's address, although its process is the newest", async () => {
+  const copies = await run(web());
+  copies.forEach((copy, at) => ask([copy], { OutdatedStart: `2027-01-0${9 - at}T00:00:00Z`, LacksService: at === 0 }));
+  expect((await granted()).map(({ ID }) => ID)).toEqual([copies[0]!.ID]);
+});

@@ -56,6 +56,7 @@ interface Update {
   readonly written: Written;
   /** The file's new content. Undefined if only the record changes. */
   readonly text: string | undefined;
+  readonly addsService?: boolean;
 }
 
 /** Renders a task's templates before it starts, and again whenever their data changes. */
@@ -283,7 +284,8 @@ class TemplatesHook implements TaskHook {
       known && !rewrites
         ? known.text === written.text
         : text === (await this.#files.current(template, bytesOf(text).length));
-    return { index, template, written, text: isCurrent ? undefined : text };
+    const addsService = written.listedQueries?.some((query) => known?.listedQueries?.includes(query) === false);
+    return { index, template, written, text: isCurrent ? undefined : text, ...(addsService && { addsService }) };
   }
 
   /** A source file is recorded, because the task may change or delete it. */
@@ -312,7 +314,7 @@ class TemplatesHook implements TaskHook {
     // Splay: a random delay, so that the tasks of all jobs that read the same data do not act at once.
     const splayMs =
       this.#node.random.next() * Math.max(...(task.Templates ?? []).map(({ Splay }) => Splay / NS_PER_MS));
-    for (const { index, template, written, text } of updates) {
+    for (const { index, template, written, text, addsService } of updates) {
       const { ChangeMode: mode, ChangeSignal: signal, ChangeScript: script, Once: once } = template;
       const isChange = text !== undefined && !once && (running || this.#written.value?.[index] !== undefined);
       const handled = new Set(this.#written.value?.[index]?.expiriesMs);
@@ -321,7 +323,8 @@ class TemplatesHook implements TaskHook {
       const reason = `Template with change_mode ${mode} re-rendered`;
       // The servers space rolling restarts out, and must learn of all allocations before the first has restarted.
       const delayMs = mode === "rolling" ? 0 : splayMs;
-      if (isChange) this.#context.applyChangeMode({ mode, signal, script, reason, delayMs, expiryMs });
+      const change = { mode, signal, script, reason, delayMs, expiryMs, ...(addsService && { addsService }) };
+      if (isChange) this.#context.applyChangeMode(change);
     }
   }
 

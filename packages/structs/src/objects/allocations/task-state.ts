@@ -58,6 +58,8 @@ const RollingRestartSchema = struct("RollingRestart", {
   AllTasks: omit(bool()),
   /** Of `change_mode = "restart"`: it waits neither for absent servers, nor for copies that are down anyway. */
   Required: omit(bool()),
+  /** The old process has no address of a service that has one now, so it restarts before the other copies. */
+  LacksService: omit(bool()),
   /** When the node restarts the task without a grant, because a credential of the old process is about to expire. */
   DueMs: omit(int()),
 });
