@@ -104,6 +104,14 @@ test("an image that was built on each node is fixed by all its IDs, and a new bu
   expect(await shop.run()).toEqual(["local-c"]);
 });
 
+test("an unchanged service whose only node lacks its image gets a warning", async () => {
+  const shop = cluster({ a: "local-a" });
+  await shop.run();
+  Object.assign(shop, { nodes: { b: "failed" }, isChanged: false, notes: [] });
+  expect(await shop.run()).toEqual(["local-a"]);
+  expect(shop.notes).toEqual(["Warning: web: node b cannot run it: denied"]);
+});
+
 test("a service is run by its name until all its nodes are upgraded, and it changes", async () => {
   const shop = cluster({ a: "one", b: "outdated" }, "one");
   expect(await shop.run()).toBeUndefined();

@@ -161,12 +161,15 @@ function conclude(watch: Watch, failed: Job, current: Job, text: string): Step {
   const { main, own } = watch;
   for (const group of failed.TaskGroups.filter((each) => isKeptIn(current, each))) {
     const earlier = lastWorking(main, failed, group, true)?.group;
-    if (earlier && isOneWay(group, earlier))
-      watch.say(
-        "heading",
-        `${group.Name} keeps ${imagesOf(group).join(", ")}, because it may have changed its data. ` +
-          `If ${imagesOf(earlier).join(", ")} can still use that data, run the previous file`,
-      );
+    if (!earlier || !isOneWay(group, earlier)) continue;
+    const [image, earlierImage] = [group, earlier].map((each) => imagesOf(each).join(", "));
+    watch.say(
+      "heading",
+      image === earlierImage
+        ? `${group.Name} keeps its image and its storage, because it may have changed its data`
+        : `${group.Name} keeps ${image}, because it may have changed its data. ` +
+            `If ${earlierImage} can still use that data, run the previous file`,
+    );
   }
   // A health check need not use the values, so it is no reason to leave a service out.
   const withOldValues = namesOf(withOtherValues(current, failed));

@@ -1,10 +1,12 @@
 // Judges a version of the main job by the services that the release changes.
+import { escapeControls } from "@steppe/shared";
 import {
   type AllocListStub,
   type AwaitedJob,
   databaseWaitOf,
   deploymentActive,
   type Evaluation,
+  failureIn,
   findGroup,
   hasEndedInPart,
   isCanary,
@@ -364,7 +366,7 @@ class Rollout {
     const seen = (all[ID] = isExcused || isHealthy(allocation) || ClientStatus === "unknown" ? now : (all[ID] ?? now));
     const stop = stopOf(allocation);
     if (stop) return `was stopped: ${stop.Message}`;
-    if (ClientStatus === "failed") return "cannot start";
+    if (ClientStatus === "failed") return startFailureText(allocation);
     if (keepsRelapsing(this.watch, allocation)) return crashText(allocation);
     const waitedMs = Math.min(now.sinceMs - seen.sinceMs, startedForMs);
     const isRelease = this.#hasWorkedBefore(name);
@@ -399,8 +401,14 @@ class Rollout {
   }
 }
 
+/** A task that has never run has no output that would give the reason. */
+function startFailureText(allocation: AllocListStub): string {
+  const reason = statesOf(allocation).map(failureIn).find(Boolean)?.DisplayMessage;
+  return reason ? `cannot start: ${escapeControls(reason)}` : "cannot start";
+}
+
 function crashText(allocation: AllocListStub): string {
   const exit = lastExitOf(allocation);
-  if (exit === undefined) return "cannot start";
+  if (exit === undefined) return startFailureText(allocation);
   return exit.ExitCode === 0 ? 'exits without an error. If it is to run once, write `restart: "no"`' : "keeps crashing";
 }

@@ -11,9 +11,9 @@ function startRelease(isStable: boolean) {
   const main = observed.jobs.get("shop")!;
   const own = { released: ["web"] };
   Object.assign(main.versions[0], { ComposeRelease: { Released: ["web"] } });
-  const look = (seconds: number, Health: string, Restarts: number, LastRestart?: string) => {
+  const look = (seconds: number, Health: string, Restarts: number, LastRestart?: string, fields = {}) => {
     const Events = Restarts > 0 ? [{ Type: "Terminated", ExitCode: 1 }] : [];
-    const TaskStates = { web: { Health, Restarts, LastRestart, Events, StartedAt: "2026-01-01T00:00:00Z" } };
+    const TaskStates = { web: { Health, Restarts, LastRestart, Events, StartedAt: "2026-01-01T00:00:00Z", ...fields } };
     Object.assign(main.allocations[0], { ID: "a", CreateIndex: 101, TaskStates });
     const situation = new Situation(wantedOf([web("web", 2)]), observed, { watchedMs: seconds * 1000, own }, {});
     const verdict = judgeVersion(situation, main.versions[0]);
@@ -84,4 +84,13 @@ test.each([
   const look = startRelease(false);
   look(0, "starting", 0);
   expect(look(300, "starting", crashes)).toEqual({ verdict: "failed", text: expect.stringMatching(text) });
+});
+
+test("a copy that has never started gets the driver's reason", () => {
+  const look = startRelease(false);
+  const Events = [{ Type: "Driver Failure", DriverError: "no image", DisplayMessage: "Failed to pull `app:2`" }];
+  look.copy.ClientStatus = "failed";
+  expect(look(0, "starting", 0, undefined, { Events, StartedAt: null }).text).toMatch(
+    /^web cannot start: Failed to pull `app:2`$/m,
+  );
 });

@@ -126,7 +126,9 @@ export class Images {
     const image = digests.find((digest) => digest.includes("@"));
     if (image !== undefined) return await this.ensure({ ...request, image, forcePull: false });
     for (const id of digests) if (await inspectImage(this.#engine, id)) throw foreignImage(request.image);
-    const reason = "the node lacks the image that the release has chosen, which is from no registry";
+    const reason =
+      "the node lacks the image that the release has chosen, which is from no registry. " +
+      "Load an image of that name on the node, or push one to its registry, and run the Compose file again";
     throw recoverable(errors.imageFailed({ image: request.image, reason }));
   }
 

@@ -183,7 +183,8 @@ async function provide(
     // Without the image's VOLUMEs, a service with storage could start on an empty directory.
     if (before && !known)
       throw errors.invalid({ reason: `${task}: no node for it responds, to pull ${name}${AWAIT_NODE}` });
-    if (use.isChanged || policy === "always") warn(`no node for it responds, to pull ${name}.`);
+    if (failure) warn(`node ${failure.NodeName} cannot run it: ${failure.Error}`);
+    else if (use.isChanged || policy === "always") warn(`no node for it responds, to pull ${name}.`);
     return known;
   }
   if (newest.Warning) warn(`${newest.Warning}. The image that the nodes have is used.`);
