@@ -20,6 +20,8 @@ import { nextTracker, penalizedNodes } from "./reschedule.js";
 
 const PLACEMENTS_PER_SLICE = 8;
 const NO_PENALTY: ReadonlySet<string> = new Set();
+/** Each canary is compared with all allocations of its job. */
+const SPREAD_CANARIES_MAX = 20;
 
 /** Places the reconciler's placements in order, until capacity runs out or the batch is full. */
 export function* placeAll(
@@ -96,7 +98,8 @@ function* placeOne(
   }
   if (job !== newest) yield* run.loadNodes(job);
   if (takesOverResources) run.release(previous);
-  const penalized = previous && reschedules(placement) ? penalizedNodes(previous) : NO_PENALTY;
+  const failedOn = previous && reschedules(placement) ? penalizedNodes(previous) : NO_PENALTY;
+  const penalized = placement.canary ? new Set([...failedOn, ...nodesOfCanaries(run, job, group)]) : failedOn;
   const requiredNodeID = claim?.NodeID ?? targetNodeID;
   const placer = run.placer(job, group);
   const preferred = requiredNodeID ? run.view.get("nodes", requiredNodeID) : preferredNode(run, group, placement);
@@ -131,12 +134,26 @@ function queue(run: EvaluationRun, { Name }: TaskGroup): void {
   run.queued[Name] = (run.queued[Name] ?? 0) + 1;
 }
 
+/** The group's allocations of the current deployment that have not ended, with those of this plan. */
+const deployedCopies = ({ allocs, builder, deploymentID }: EvaluationRun, group: TaskGroup): Allocation[] =>
+  [...allocs, ...[...builder.plan.placed.values()].flat()].filter(
+    (one) => one.TaskGroup === group.Name && one.DeploymentID === deploymentID && !terminalStatus(one),
+  );
+
 /** Whether `max_parallel` copies of the deployment are not healthy yet, so that no stand-in stops for another. */
-function isAtLimit({ allocs, builder, deploymentID }: EvaluationRun, group: TaskGroup): boolean {
-  const starting = [...allocs, ...[...builder.plan.placed.values()].flat()]
-    .filter((one) => one.TaskGroup === group.Name && one.DeploymentID === deploymentID)
-    .filter((one) => !terminalStatus(one) && !one.DeploymentStatus?.Healthy);
+function isAtLimit(run: EvaluationRun, group: TaskGroup): boolean {
+  const starting = deployedCopies(run, group).filter((one) => !one.DeploymentStatus?.Healthy);
   return starting.length >= (group.Update?.MaxParallel || Infinity);
+}
+
+/**
+ * A spread counts the old copies too, although a promotion stops them. Alone, it could put all canaries on a node
+ * that has no old copy.
+ */
+function nodesOfCanaries(run: EvaluationRun, job: Job, group: TaskGroup): string[] {
+  const hasSpread = Boolean(group.Spreads?.length || job.Spreads?.length);
+  if (!hasSpread || (group.Update?.Canary ?? 0) > SPREAD_CANARIES_MAX) return [];
+  return deployedCopies(run, group).map(({ NodeID }) => NodeID);
 }
 
 /** A copy that stops for a canary counts as displaced, so that it returns if the release is rejected. */
