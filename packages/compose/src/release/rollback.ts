@@ -29,7 +29,7 @@ import {
   withSharedVolumes,
 } from "./groups.js";
 import { type History, NO_NODE, type Observed, type Wanted } from "./model.js";
-import { firstVersionOf, releaseOf, releasesOf, rollbackTargetOf } from "./releases.js";
+import { failedReleaseOf, firstVersionOf, releaseOf, releasesOf, rollbackTargetOf } from "./releases.js";
 import { registeredPlaces, registeredServer } from "./storage-places.js";
 
 export interface RollbackRequest {
@@ -55,6 +55,7 @@ export type Rollback = { readonly refusal: string } | RollbackPlan;
 type Known = Pick<Observed, "jobs" | "values">;
 
 const NAME_ONE = "`steppe compose releases` lists those that you can name";
+const NOT_KEPT = "not kept";
 const USE_FILE = "Run the file of that release instead";
 
 export function planRollback(request: RollbackRequest, known: Known): Rollback {
@@ -100,7 +101,7 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
     schedules,
     lines: scheduleLines,
     obstacles,
-  } = schedulesOf(request, known, releaseOf(versions, target), releaseOf(versions, current));
+  } = schedulesOf(request, known, revisionsOf(known, versions, target), releaseOf(versions, current));
   if (risks.length + obstacles.length > 0) return { refusal: [...risks, ...obstacles].join("\n") };
   const removed = namesOf(current.TaskGroups).filter((name) => !named(groups, name));
   const staying = kept.filter((group) => !isSameGroup(group, named(old, group.Name)));
@@ -209,14 +210,28 @@ const periodicOf = ({ jobs }: Known): string[] =>
 /** What `-keep` calls a schedule. Of a removed one, only the job's ID is left. */
 const serviceOf = (id: string, project: string): string => id.replace(`${project}-`, "").replace(/-schedule$/, "");
 
-/** The periodic jobs as `release` had them. A pause stays. */
+/**
+ * The revision of each periodic job in the target's time. A revert records none, and the release before it may have been
+ * dropped. The jobs' own versions then tell, because a run registers them after its main job.
+ */
+function revisionsOf(known: Known, versions: readonly Job[], target: Job): Record<string, string> {
+  const release = releaseOf(versions, target);
+  if (release) return release.Schedules ?? {};
+  const failed = failedReleaseOf(versions, target);
+  const endIndex = versions.findLast(({ Version }) => Version > target.Version)?.JobModifyIndex ?? Infinity;
+  const revisionOf = (id: string): string | undefined =>
+    known.jobs.get(id)?.versions.find(({ JobModifyIndex }) => JobModifyIndex < endIndex)?.Meta?.[REVISION_META];
+  const ids = [...Object.keys(failed?.ComposeRelease?.Schedules ?? {}), ...periodicOf(known)];
+  return Object.fromEntries(ids.map((id) => [id, revisionOf(id) ?? NOT_KEPT]));
+}
+
+/** The periodic jobs with these revisions. A pause stays. */
 function schedulesOf(
   { project, keeps, allowsOldImage }: RollbackRequest,
   known: Known,
-  release: Job["ComposeRelease"],
+  revisions: Readonly<Record<string, string>>,
   present: Job["ComposeRelease"],
 ): { schedules: ProjectJob[]; lines: string[]; obstacles: string[] } {
-  const revisions = release?.Schedules ?? {};
   const [schedules, lines, obstacles]: [ProjectJob[], string[], string[]] = [[], [], []];
   for (const id of new Set([...Object.keys(revisions), ...periodicOf(known)])) {
     const own = known.jobs.get(id)?.versions ?? [];
@@ -233,7 +248,7 @@ function schedulesOf(
       if (found !== now || (now.Stop && !isPaused))
         lines.push(`The schedule "${id}" returns to ${groups.flatMap(imagesOf).join()}`);
     } else if (keeps.includes(name)) continue;
-    else if (release && !Object.hasOwn(revisions, id)) lines.push(`The schedule "${id}" is removed`);
+    else if (!Object.hasOwn(revisions, id)) lines.push(`The schedule "${id}" is removed`);
     else
       obstacles.push(
         `the schedule "${id}" of that release is no longer kept. ${USE_FILE}. To go back without it, add -keep ${name}`,

@@ -84,6 +84,21 @@ class Cluster {
   }
 }
 
+test.each([
+  ["changed", [web(3), nightly(3)], /^report=app:1 web=app:1$/],
+  ["removed", [web(3)], /is no longer kept.*add -keep report$/],
+])("a rollback to a revert whose own release has been dropped, with a schedule %s since", async (_, last, outcome) => {
+  const cluster = await Cluster.after([web(1), nightly(1)]);
+  const [good] = cluster.versions;
+  const [failed] = (await Cluster.after([web(1), nightly(1)], [web(2), nightly(2)])).versions;
+  cluster.register(failed);
+  cluster.versions[0].Stable = false;
+  cluster.register({ ...good, ComposeRelease: undefined });
+  await cluster.release(wantedOf(last));
+  cluster.versions.pop();
+  expect(await cluster.rollBack()).toMatch(outcome);
+});
+
 describe("a rollback", () => {
   const ASKS = `${FILES}, deploy: { update_config: { failure_action: rollback } }`;
   test.each([
