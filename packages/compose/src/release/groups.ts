@@ -51,6 +51,11 @@ export const hasAutoRevert = ({ TaskGroups }: Job): boolean => TaskGroups.some((
 export const hasCanaryWithPort = ({ Update, Networks }: TaskGroup): boolean =>
   Boolean(Update?.Canary && Networks?.[0]?.ReservedPorts?.length);
 
+export const canariesOf = (group: TaskGroup | undefined): number => group?.Update?.Canary ?? 0;
+
+export const withCanariesUpTo = (group: TaskGroup, most: number): TaskGroup =>
+  group.Update && canariesOf(group) > most ? { ...group, Update: { ...group.Update, Canary: most } } : group;
+
 export const withoutCanary = (group: TaskGroup): TaskGroup => ({
   ...group,
   Update: group.Update && { ...group.Update, Canary: 0, AutoPromote: false },

@@ -179,6 +179,8 @@ export interface StageMemory {
   checked?: number;
   /** The groups whose canary finds no node with its ports free. */
   withoutCanary?: string[];
+  /** The groups that have no room for several canaries. */
+  withOneCanary?: string[];
   /** The registration that was sent last. */
   sent?: { index: number; job: JobToRegister };
   /** The `JobModifyIndex` of the version that the stage follows. */

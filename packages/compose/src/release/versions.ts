@@ -3,6 +3,7 @@ import { must } from "@steppe/shared";
 import { deepEqual, findGroup, type Job, type TaskGroup } from "@steppe/structs";
 
 import { jobsOf, type NamedGroup, type OneShot } from "../translation/translate.js";
+import { findRoomForCanaries, withCanaries } from "./canaries.js";
 import { areFailing, copiesOf, deploymentOf, isHealthy, lacksCopies } from "./copies.js";
 import { allowancesOf, hasStoppedDatabase } from "./databases.js";
 import {
@@ -11,13 +12,11 @@ import {
   excludes,
   groupsOf,
   hasAutoRevert,
-  hasCanaryWithPort,
   isSameGroup,
   named,
   namesOf,
   nodeOf,
   shareRoute,
-  withoutCanary,
   withSharedVolumes,
 } from "./groups.js";
 import { isSafeReturn, runningGroups } from "./history.js";
@@ -209,7 +208,7 @@ function begin(situation: Situation, { released, reason, passwords }: Goal): Ste
   }
   const held = reason === undefined ? [] : runningGroups(situation);
   const groups = passwords?.groups ?? combine(released, held, namesOf(situation.groups), excludes);
-  const question = findPortConflicts(situation, groups);
+  const question = findRoomForCanaries(situation, groups, (tried) => registration(situation, tried, "").job);
   if (question) return question;
   if (reason) situation.say("heading", reason);
   const unchanged = groups.filter((group) => isSameGroup(group, findGroup(running, group.Name)));
@@ -240,33 +239,6 @@ function keptRevert({ main, release }: Situation, running: Job): RevertRequest {
   if (!hasAutoRevert(running)) return { release: running.ComposeRelease };
   const stable = main.versions.find(({ Stable }) => Stable);
   return stable === undefined || isSafeReturn(stable, running.TaskGroups) ? { isWhole: true } : { release };
-}
-
-/** A canary with a fixed port needs a node without a copy. Only the scheduler knows whether there is one. */
-function findPortConflicts(situation: Situation, groups: readonly TaskGroup[]): Step | undefined {
-  const { own, running, response } = situation;
-  const changed = groups.filter((one) => hasCanaryWithPort(one) && !isSameGroup(one, findGroup(running, one.Name)));
-  if (!running || changed.length === 0 || own.withoutCanary) return undefined;
-  const { dryRun } = response;
-  if (dryRun === undefined) {
-    const independent = groups.map((group) => ({ ...group, DependsOn: null }));
-    return { kind: "dryRun", job: registration(situation, independent, "").job };
-  }
-  own.withoutCanary = namesOf(changed).filter(
-    (name) => dryRun.FailedTGAllocs?.[name] && dryRun.Annotations?.DesiredTGUpdates?.[name]?.Canary,
-  );
-  for (const name of own.withoutCanary)
-    situation.say(
-      "warning",
-      `${name}: no other node has its \`ports\` free, so an old copy stops before a new one starts.`,
-    );
-  return undefined;
-}
-
-function withCanaries({ own, running }: Situation, group: TaskGroup): TaskGroup {
-  const old = findGroup(running, group.Name);
-  const staysWithout = hasCanaryWithPort(group) && isSameGroup(group, old) && !old?.Update?.Canary;
-  return staysWithout || own.withoutCanary?.includes(group.Name) ? withoutCanary(group) : group;
 }
 
 type Registration = Extract<Step, { kind: "register" }>;

@@ -162,7 +162,11 @@ function servicePolicies(parts: GroupParts, hasFixedPort: boolean): GroupInput {
     // With the mode `fail`, a copy that crashes during its first deployment would never be replaced.
     RestartPolicy: { Attempts: 10, Delay, Interval: Math.max(seconds(60), 10 * Delay), Mode: "delay" },
     ReschedulePolicy: { Unlimited: true, Delay: seconds(5), DelayFunction: "exponential", MaxDelay: seconds(60) },
-    Update: { ...health, ProgressDeadline: health.HealthyDeadline + seconds(5), ...releaseRules(parts, hasCanary) },
+    Update: {
+      ...health,
+      ProgressDeadline: health.HealthyDeadline + seconds(5),
+      ...releaseRules(parts, hasCanary, hasFixedPort),
+    },
     // A group with storage has nowhere to go, so it would only hold up the drain until its deadline.
     Migrate: { ...health, ...(overlaps && !hasStorage(members) && { StartFirst: true }) },
     // A short absence of its node must not restart a database.
@@ -188,14 +192,21 @@ function mayOverlap({ unit, members, awaitedAs }: GroupParts): boolean {
   return owner.service.network_mode !== "host" && (isCalled || hasCopies || awaitedAs.length > 0);
 }
 
-function releaseRules({ unit, awaitedAs }: GroupParts, hasCanary: boolean): Input<UpdateStrategy> {
+function releaseRules(
+  { unit, awaitedAs }: GroupParts,
+  hasCanary: boolean,
+  hasFixedPort: boolean,
+): Input<UpdateStrategy> {
   const { owner } = unit;
   const { parallelism = 1, failure_action: action = "rollback" } = owner.service.deploy?.update_config ?? {};
   if (action === "continue")
     owner.warn(["deploy", "update_config"], "`failure_action: continue` has no effect: a failed release stops.");
   const count = Math.max(1, owner.replicas);
+  // After the promotion an old copy stops before its successor starts, so with one canary of two, one copy would serve
+  // alone. More canaries could exhaust a database's connections, and each with a fixed port needs a free node.
+  const usual = hasFixedPort ? 1 : Math.min(count, 2);
   // Others wait until all its copies are healthy. If the old ones are not, one canary would never be promoted.
-  const canaries = awaitedAs.length > 0 ? count : 1;
+  const canaries = awaitedAs.length > 0 ? count : usual;
   return {
     MaxParallel: Math.min(parallelism || count, count),
     AutoRevert: action === "rollback",

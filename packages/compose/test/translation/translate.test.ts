@@ -231,7 +231,7 @@ describe("what a node has found in the image", () => {
   });
 
   test("lets a service with several copies start its new one first", () => {
-    expect(["scale: 2", ""].map((keys) => web(keys).group("web").Update.Canary)).toEqual([1, 0]);
+    expect(["scale: 2", ""].map((keys) => web(keys).group("web").Update.Canary)).toEqual([2, 0]);
   });
 
   test("is needed for the fields that nodes of 0.2.0 lack", () => {
