@@ -207,7 +207,7 @@ export interface StageMemory {
   /** By allocation: its restarts, whether it was healthy since the last, and how many have followed its health. */
   relapses?: Record<string, { restarts: number; wasHealthy: boolean; count: number }>;
   /** Set once the followed version has been given up. `promoted` is the ID of a deployment. */
-  failure?: { code: number; reason: string; promoted?: string; hasFailedDeployment?: boolean };
+  failure?: { code: number; reason: string; absentNode?: string; promoted?: string; hasFailedDeployment?: boolean };
 }
 
 export interface Decision {

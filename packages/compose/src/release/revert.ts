@@ -15,8 +15,8 @@ const awayCopyOf = ({ allocations }: ObservedJob): AllocListStub | undefined =>
   allocations.find((each) => each.ClientStatus === "unknown" && each.DesiredStatus === "run");
 
 function adviceOf({ release, main, own }: Watch): string {
-  const away = own.failure?.code === 2 ? awayCopyOf(main) : undefined;
-  if (away) return `Run the same command again when the node ${away.NodeName} is back`;
+  const node = own.failure?.absentNode ?? (own.failure?.code === 2 ? awayCopyOf(main)?.NodeName : undefined);
+  if (node) return `Run the same command again when the node ${node} is back`;
   return release.IsRollback ? "Choose another release, or run a corrected file" : "Correct the file, and run it again";
 }
 

@@ -377,9 +377,23 @@ class Rollout {
     const allowedMs = startTimeMs(findGroup(this.version, name));
     const isOverdue = waitedMs > allowedMs && (this.#isReplacement(name) || !this.#isDeploying);
     if (!isOverdue) return undefined;
-    const cause = engineWaitOf(allocation) ?? databaseWaitOf(allocation);
+    const cause = engineWaitOf(allocation) ?? databaseWaitOf(allocation) ?? this.#absenceText(name);
     if (cause === undefined && now.restarts > seen.restarts) return crashText(allocation);
     return `does not become healthy. ${cause ?? "If it needs longer, raise `start_period` of its `healthcheck`"}`;
+  }
+
+  /** A copy on a node that is down, of a service that this one may need. */
+  #absentDependency(name: string): AllocListStub | undefined {
+    const group = findGroup(this.version, name);
+    const needed = this.version.TaskGroups.filter((other) => group && other !== group && mayNeed(group, other));
+    return needed
+      .map(({ Name }) => copiesOf(this.watch.main, Name))
+      .find((copies) => copies.length > 0 && copies.every(({ ClientStatus }) => ClientStatus === "unknown"))?.[0];
+  }
+
+  #absenceText(name: string): string | undefined {
+    const absent = this.#absentDependency(name);
+    return absent && `It may need ${absent.TaskGroup}, whose node ${absent.NodeName} is down`;
   }
 
   #giveUp({ allocation, text }: Fault): Verdict | Step {
@@ -387,7 +401,8 @@ class Rollout {
     const { TaskGroup: name } = allocation;
     watch.say("heading", `${name} ${text}`);
     if (!stopOf(allocation) && !waitsForEngine(allocation)) watch.show("output", allocation);
-    if (watch.own.goesOnAfterFault || this.isRevertedFor(name)) return this.#fail(1, `${name} ${text}`);
+    if (watch.own.goesOnAfterFault || this.isRevertedFor(name))
+      return this.#fail(1, `${name} ${text}`, this.#absentDependency(name)?.NodeName);
     if (waitsForEngine(allocation)) return watch.end(1, `Job "${version.ID}" waits for the container engine`);
     const state = stopOf(allocation) ? "has failed" : "keeps trying";
     const hasEarlier = version.Stable && !stopOf(allocation) && this.#hasWorkedBefore(name);
@@ -395,8 +410,8 @@ class Rollout {
     return watch.end(1, `Job "${version.ID}" ${state}. Correct the file, and run it again${back}`);
   }
 
-  #fail(code: number, reason: string): Verdict {
-    this.watch.own.failure = { code, reason };
+  #fail(code: number, reason: string, absentNode?: string): Verdict {
+    this.watch.own.failure = { code, reason, ...(absentNode && { absentNode }) };
     return "failed";
   }
 }

@@ -3,7 +3,7 @@ import { expect, test } from "@jest/globals";
 import { followRevert } from "../../src/release/revert.js";
 import { judgeVersion } from "../../src/release/rollout.js";
 import { Situation } from "../../src/release/situation.js";
-import { clusterWith, wantedOf, web } from "./projects.js";
+import { clusterWith, DB, wantedOf, web } from "./projects.js";
 
 /** Returns a function that judges a release of `web` at a time, when its copy has this health and these restarts. */
 function startRelease(isStable: boolean) {
@@ -93,4 +93,30 @@ test("a copy that has never started gets the driver's reason", () => {
   expect(look(0, "starting", 0, undefined, { Events, StartedAt: null }).text).toMatch(
     /^web cannot start: Failed to pull `app:2`$/m,
   );
+});
+
+test("a copy whose database is on a node that is down blames neither its check nor the file", () => {
+  const observed = clusterWith(
+    [
+      [DB, web("web", 2)],
+      [DB, web()],
+    ],
+    { isStable: false },
+  );
+  const main = observed.jobs.get("shop")!;
+  Object.assign(main.versions[0], { ComposeRelease: { Released: ["web"] } });
+  const copyOf = (name: string) => main.allocations.find(({ TaskGroup }) => TaskGroup === name);
+  Object.assign(copyOf("db"), { ID: "d", ClientStatus: "unknown", NodeName: "server-2" });
+  const TaskStates = { web: { Health: "starting", Restarts: 0, StartedAt: "2026-01-01T00:00:00Z" } };
+  Object.assign(copyOf("web"), { ID: "w", CreateIndex: 101, TaskStates });
+  const own = { released: ["web"] };
+  const at = (watchedMs: number) => new Situation(wantedOf([DB, web("web", 2)]), observed, { watchedMs, own }, {});
+  judgeVersion(at(0), main.versions[0]);
+  expect(judgeVersion(at(300_000), main.versions[0])).toBe("failed");
+  expect(own).toMatchObject({
+    failure: {
+      reason: "web does not become healthy. It may need db, whose node server-2 is down",
+      absentNode: "server-2",
+    },
+  });
 });
