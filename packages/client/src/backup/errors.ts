@@ -13,6 +13,10 @@ export const errors = defineErrors({
   noPostgres: { message: "no task runs PostgreSQL 13 or newer on it with pg_basebackup and a local socket" },
   baseBackupFailed: { message: "pg_basebackup has failed: {reason}" },
   copyFailed: { message: "{reason}. `steppe backup set` changes the method or the pause" },
+  noRoomForCopy: {
+    message:
+      "{reason}. Free some space on the volume's node, or use `steppe volume move`. `steppe backup set` changes the method",
+  },
   restoreDiffers: {
     message: "the restored {name} has {files} files with {bytes} bytes, and not {savedFiles} with {savedBytes}",
   },

@@ -1,13 +1,14 @@
-// Copies a running PostgreSQL with its own tool, which needs neither a pause nor room on the disk.
+// Copies a running PostgreSQL with its own tool, which needs neither a pause nor room for a copy.
 import { realpath, stat } from "node:fs/promises";
 import { posix } from "node:path";
 import { PassThrough } from "node:stream";
 
 import type { ExecProcess } from "@steppe/drivers";
-import { confined, diskSpace, isWithin, linuxErrors, runChild } from "@steppe/linux";
+import { confined, type DiskSpace, diskSpace, isWithin, linuxErrors, runChild } from "@steppe/linux";
 import { pause } from "@steppe/shared";
 import type { SavedVolume } from "@steppe/structs";
 
+import { diskLimits, MIB } from "../config/disk-limits.js";
 import { execInTask } from "../tasks/exec-in-task.js";
 import { errors } from "./errors.js";
 import { progressText, type Workspace } from "./workspace.js";
@@ -16,6 +17,10 @@ import type { Writer } from "./writers.js";
 const ARCHIVE = "base.tar";
 const DETECT_TIMEOUT_MS = 30_000;
 const TAIL_BYTES = 16 * 1024;
+/** A base backup begins a new segment of the write-ahead log at its start and at its end, and so does its checkpoint. */
+const WAL_BYTES = 3 * 16 * MIB;
+/** With less free space, the node could take the writing of one segment for a task that fills the disk. */
+const MARGIN_BYTES_MAX = 160 * MIB;
 /** From version 13 on the archive ends with a manifest, and that with this field. */
 const LAST_FIELD = '"Manifest-Checksum"';
 
@@ -65,6 +70,16 @@ export async function findPostgres(
       return { path, bytesMax, run: (client) => exec({ command: command(`${CONNECT}\nexec ${client}`), tty: false }) };
   }
   return undefined;
+}
+
+/** PostgreSQL exits if it cannot write its log. @throws `baseBackupFailed` */
+export function checkRoomForLog({ total, available }: DiskSpace, minFreeMB: number | undefined): void {
+  const neededBytes = WAL_BYTES + Math.min(diskLimits("bytes", total, minFreeMB).minFree, MARGIN_BYTES_MAX);
+  if (total === 0 || available >= neededBytes) return;
+  const [needed, free] = [Math.ceil(neededBytes / MIB), Math.floor(available / MIB)];
+  throw errors.baseBackupFailed({
+    reason: `it was not started, because the database needs ${needed} MiB for its log, and the node's disk has ${free} MiB free`,
+  });
 }
 
 /**

@@ -3,13 +3,13 @@ import { randomUUID } from "node:crypto";
 import { mkdir } from "node:fs/promises";
 import * as path from "node:path";
 
-import { copyAtOneInstant, runChild, type Survey, surveyDirectory, type Tree } from "@steppe/linux";
+import { copyAtOneInstant, diskSpace, runChild, type Survey, surveyDirectory, type Tree } from "@steppe/linux";
 import { errorMessage, must, SteppeError } from "@steppe/shared";
 import type { BackupWorkResult, VolumeCopy, VolumeToSave } from "@steppe/structs";
 
 import { errors } from "./errors.js";
 import type { Pauses } from "./pauses.js";
-import { findPostgres, savePostgres } from "./postgres.js";
+import { checkRoomForLog, findPostgres, savePostgres } from "./postgres.js";
 import { withRoom, type Workspace } from "./workspace.js";
 import type { Writer } from "./writers.js";
 
@@ -69,6 +69,7 @@ async function withPostgres(workspace: Workspace, source: Source): Promise<Sourc
   const server = await findPostgres(directory, writers, workspace.signal);
   if (!server && Method === "postgres" && writers.length > 0) throw errors.noPostgres();
   try {
+    if (server) checkRoomForLog((await diskSpace(directory)).bytes, workspace.minFreeMB);
     const postgres = server && (await savePostgres(workspace, server, name, tagsOf(source)));
     return postgres ? { ...source, postgres, without: postgres.path } : source;
   } catch (error) {
@@ -135,7 +136,9 @@ async function saveWithPause(
       await mkdir(target, { recursive: true, mode: 0o700 });
       await copyAtOneInstant({ trees: group, target, root: workspace.root, whilePaused, signal });
     }).catch((error: unknown) => {
-      throw errors.copyFailed({ reason: errorMessage(error) });
+      const reason = [...group.flatMap(({ note }) => note ?? []), errorMessage(error)].join("; ");
+      const lacksRoom = error instanceof SteppeError && ["noRoom", "diskFilled"].includes(error.code);
+      throw (lacksRoom ? errors.noRoomForCopy : errors.copyFailed)({ reason });
     });
     const copied = group.map((source, at) => ({ ...source, directory: path.join(target, `${at}`) }));
     const surveys = await survey(workspace, copied, false);

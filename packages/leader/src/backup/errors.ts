@@ -24,6 +24,10 @@ export const errors = defineErrors({
     message: "the volumes are switched, but node {node} does not offer {name} yet: see `steppe cluster health`",
   },
   keysNotSealed: { message: "the key file would not open the root keys: see `steppe operator recovery-key status`" },
+  leaderDiskFull: {
+    message:
+      "the disk of the leader, {server}, is full. Free some space there, or run `steppe operator raft transfer-leadership`",
+  },
   imageMissing: { message: "node {node} cannot pull {image}: {reason}" },
   imageElsewhere: {
     message:

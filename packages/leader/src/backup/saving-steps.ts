@@ -3,7 +3,7 @@ import { neededRootKeys } from "@steppe/access";
 import { expiredSnapshots, listSnapshots, OWN_TAG, savedVolumesIn, saveManifest, STATE_FILE } from "@steppe/backup";
 import { fingerprintOf, originOf } from "@steppe/peers";
 import type { Repository } from "@steppe/server-context";
-import { errorMessage, groupBy, must, mutexesOf } from "@steppe/shared";
+import { errorMessage, groupBy, isDiskFull, must, mutexesOf, SteppeError } from "@steppe/shared";
 import { decode, isUnresponsiveNode, type SavedVolume, SavedVolumeSchema, STATE_SET } from "@steppe/structs";
 
 import { errors } from "./errors.js";
@@ -45,6 +45,16 @@ const savedBy = (
   });
 
 export async function saveClusterState(run: StepRun): Promise<StepResult> {
+  try {
+    return await uploadState(run);
+  } catch (error) {
+    // A failure of restic is a `SteppeError`, and may mean the repository's disk.
+    const isOwnDisk = isDiskFull(error) && !(error instanceof SteppeError);
+    throw isOwnDisk ? errors.leaderDiskFull({ server: run.context.config.name }, error) : error;
+  }
+}
+
+async function uploadState(run: StepRun): Promise<StepResult> {
   const { context, signal } = run;
   const repository = await prepareRepository(run);
   const recipient = fingerprintOf(must(backupSettingsOf(context.state), "a set has settings").PublicKey);
