@@ -17,7 +17,7 @@ import type { Writer } from "./writers.js";
 const ARCHIVE = "base.tar";
 const DETECT_TIMEOUT_MS = 30_000;
 const TAIL_BYTES = 16 * 1024;
-/** A base backup begins a new segment of the write-ahead log at its start and at its end, and so does its checkpoint. */
+/** A base backup begins a new WAL segment at its start and at its end. The third is for other writes meanwhile. */
 const WAL_BYTES = 3 * 16 * MIB;
 /** With less free space, the node could take the writing of one segment for a task that fills the disk. */
 const MARGIN_BYTES_MAX = 160 * MIB;

@@ -211,8 +211,8 @@ const periodicOf = ({ jobs }: Known): string[] =>
 const serviceOf = (id: string, project: string): string => id.replace(`${project}-`, "").replace(/-schedule$/, "");
 
 /**
- * The revision of each periodic job in the target's time. A revert records none, and the release before it may have been
- * dropped. The jobs' own versions then tell, because a run registers them after its main job.
+ * The revision of each periodic job in the target's time. A revert records none, and the release before it may have
+ * been dropped. The jobs' own versions then tell, because a run registers them after its main job.
  */
 function revisionsOf(known: Known, versions: readonly Job[], target: Job): Record<string, string> {
   const release = releaseOf(versions, target);

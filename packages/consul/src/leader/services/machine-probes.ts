@@ -54,8 +54,8 @@ export class MachineProbes {
   }
 
   /**
-   * A machine that was away may have rebooted, so one of its services has to accept a connection. Only that one is made:
-   * MySQL blocks a host after many connections without a login.
+   * A machine that was away may have rebooted, so one of its services has to accept a connection. Only that one is
+   * made: MySQL blocks a host after many connections without a login.
    */
   async #hasListener(node: Node): Promise<boolean> {
     const { state, duties } = this.#context;

@@ -42,8 +42,17 @@ test("a job's instance on a node without an agent passes while its machine respo
     expect(await consul.server.statusOf("PUT", "/v1/jobs", { Job: { ID: name, TaskGroups } })).toBe(200);
     consul.server.place(consul.server.state.get("jobs", jobKey("default", name)), AllocID, nodeID, { TaskGroup: "g" });
     const service = {
-      ...{ ID: `_nomad-task-${AllocID}`, ServiceName: name, Namespace: "default", NodeID: nodeID, Datacenter: "dc1" },
-      ...{ JobID: name, AllocID, Tags: [], Address: "10.0.0.1", Port: 80, Native: true },
+      ID: `_nomad-task-${AllocID}`,
+      ServiceName: name,
+      Namespace: "default",
+      NodeID: nodeID,
+      Datacenter: "dc1",
+      JobID: name,
+      AllocID,
+      Tags: [],
+      Address: "10.0.0.1",
+      Port: 80,
+      Native: true,
     };
     consul.server.apply("servicesUpdate", { nodeID, upserts: [service], deletes: [] });
   }
