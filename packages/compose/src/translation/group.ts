@@ -204,7 +204,8 @@ function releaseRules(
   const count = Math.max(1, owner.replicas);
   // After the promotion an old copy stops before its successor starts, so with one canary of two, one copy would serve
   // alone. More canaries could exhaust a database's connections, and each with a fixed port needs a free node.
-  const usual = hasFixedPort ? 1 : Math.min(count, 2);
+  // Servers of 0.2.0, on which no image is known, may put both on one node.
+  const usual = hasFixedPort || owner.image === undefined ? 1 : Math.min(count, 2);
   // Others wait until all its copies are healthy. If the old ones are not, one canary would never be promoted.
   const canaries = awaitedAs.length > 0 ? count : usual;
   return {

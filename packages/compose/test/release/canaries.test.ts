@@ -6,7 +6,7 @@ import { Situation } from "../../src/release/situation.js";
 import { clusterWith, wantedOf } from "./projects.js";
 
 const web = (tag: number, replicas = 2, more = "") =>
-  `web: { image: "app:${tag}", x-https: "shop.example.com:80", scale: ${replicas}, ${more} }`;
+  `web: { image: "site:${tag}", x-https: "shop.example.com:80", scale: ${replicas}, ${more} }`;
 const api = (tag: number) => `api: { image: "app:${tag}", x-https: "api.example.com:80", ports: ["8080:80"] }`;
 
 /** Releases the file on nodes that have room for so many canaries, which go to the groups in the order given. */
@@ -38,6 +38,10 @@ test.each([
   expect(outcome).toEqual({ canaries: { web: expected }, warnings: [] });
 });
 
+test("it is one while the cluster is too old to know the image", async () => {
+  expect((await release(clusterWith([[web(1)]]), [web(3)], 9)).canaries).toEqual({ web: 1 });
+});
+
 test("without room for two it starts one, and says so", async () => {
   expect(await release(clusterWith([[web(1)]]), [web(2)], 1)).toEqual({
     canaries: { web: 1 },
@@ -60,5 +64,5 @@ test("a revert needs room for only one", () => {
   const observed = clusterWith([[web(2)], [web(1)]], { isStable: false });
   const situation = new Situation(wantedOf([web(2)]), observed, { watchedMs: 0, own: {} }, {});
   const [group] = revertedGroups(situation, observed.jobs.get("shop").versions[0]);
-  expect([group.Tasks[0].Config.image, group.Update.Canary]).toEqual(["app:1", 1]);
+  expect([group.Tasks[0].Config.image, group.Update.Canary]).toEqual(["site:1", 1]);
 });

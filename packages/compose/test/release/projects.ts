@@ -12,6 +12,8 @@ const PACKAGE = fileURLToPath(new URL("../..", import.meta.url));
 const IMAGES = {
   store: { Volumes: [DATA], Program: "start.sh" },
   "store:3": { Volumes: [DATA], Program: "start.sh", DataDirectory: `${DATA}/15` },
+  "site:1": { Volumes: [], Program: "site" },
+  "site:2": { Volumes: [], Program: "site" },
   cache: { Volumes: ["/data"], Program: "redis-server" },
   notes: { Volumes: ["/data"], Program: "notes" },
 };

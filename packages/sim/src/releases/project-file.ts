@@ -151,7 +151,11 @@ export function translateFile(file: ProjectFile, target: Target, pullSeconds: nu
     volumes: Object.fromEntries(services.flatMap(({ volume }) => (volume ? [[volume, {}]] : []))),
   });
   const loaded = loadProject({ content, file: "compose.yaml", directory: "/", environment: {} });
-  const translation = translateProject(loaded, "/", target);
+  // With a known image, the web service gets two canaries.
+  const known = { digests: [], Volumes: [], Program: "", Healthcheck: null };
+  const webs = services.filter(({ role }) => role === "web");
+  const images = new Map(webs.map(({ name, version }) => [name, { ...known, name: `app:${version}` }]));
+  const translation = translateProject(loaded, "/", { ...target, images });
   must(translation.problems.length === 0 || undefined, JSON.stringify(translation.problems));
   for (const { job } of [translation.main ?? [], translation.oneShots].flat())
     for (const group of job.TaskGroups)
