@@ -30,7 +30,10 @@ export function findRoomForCanaries(
   if (withSeveral.length > 0 && changed.some((one) => lacksRoom(dryRun, one))) {
     own.withOneCanary = namesOf(withSeveral);
     for (const name of own.withOneCanary)
-      situation.say("warning", `${name}: the nodes lack room, so only one new copy starts before an old one stops.`);
+      situation.say(
+        "warning",
+        `${name}: the nodes lack room for several new copies beside the old ones, so one is tried.`,
+      );
     return withPort.length > 0 ? tryAll() : undefined;
   }
   own.withoutCanary = namesOf(withPort.filter((one) => lacksRoom(dryRun, one)));

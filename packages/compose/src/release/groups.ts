@@ -56,6 +56,15 @@ export const canariesOf = (group: TaskGroup | undefined): number => group?.Updat
 export const withCanariesUpTo = (group: TaskGroup, most: number): TaskGroup =>
   group.Update && canariesOf(group) > most ? { ...group, Update: { ...group.Update, Canary: most } } : group;
 
+/** For a version that follows a failure. It has no dry run, and must not wait for the room of a further canary. */
+export function withFewestCanaries(groups: readonly TaskGroup[], failed: Job): TaskGroup[] {
+  const awaited = new Set(groups.flatMap(({ DependsOn }) => DependsOn ?? []).map(({ Group }) => Group));
+  return groups.map((group) => {
+    const tried = findGroup(failed, group.Name);
+    return withCanariesUpTo(group, Math.max(1, awaited.has(group.Name) ? canariesOf(tried ?? group) : 1));
+  });
+}
+
 export const withoutCanary = (group: TaskGroup): TaskGroup => ({
   ...group,
   Update: group.Update && { ...group.Update, Canary: 0, AutoPromote: false },

@@ -16,7 +16,6 @@ import {
 import { hasLeftDataAlone } from "./databases.js";
 import {
   areSameGroups,
-  canariesOf,
   combine,
   hasCanaryWithPort,
   hasSameData,
@@ -26,7 +25,7 @@ import {
   named,
   shareRoute,
   succeeds,
-  withCanariesUpTo,
+  withFewestCanaries,
   withoutCanary,
 } from "./groups.js";
 import type { ObservedJob } from "./model.js";
@@ -165,15 +164,11 @@ function sparingWhatWorks(watch: Watch, failed: Job, fallbacks: readonly TaskGro
 export function revertedGroups(watch: Watch, failed: Job): TaskGroup[] {
   const fallbacks = sparingWhatWorks(watch, failed, fallbacksOf(watch, failed, true));
   const kept = fallbacks.filter((group) => !isFailedRename(watch, failed, group));
-  const combined = combine(kept, removedGroups(watch.main, failed), [], succeeds);
-  const awaited = new Set(combined.flatMap(({ DependsOn }) => DependsOn ?? []).map(({ Group }) => Group));
-  const groups = combined.map((group) => {
-    const tried = findGroup(failed, group.Name);
-    // If the failed version has found no node for a canary with the port, the old one would find none either.
-    if (hasCanaryWithPort(group) && !canariesOf(tried)) return withoutCanary(group);
-    // A revert has no dry run, and must not wait for the room of a further canary.
-    return withCanariesUpTo(group, Math.max(1, awaited.has(group.Name) ? canariesOf(tried ?? group) : 1));
-  });
+  const combined = withFewestCanaries(combine(kept, removedGroups(watch.main, failed), [], succeeds), failed);
+  // If the failed version has found no node for a canary with the port, the old one would find none either.
+  const groups = combined.map((group) =>
+    hasCanaryWithPort(group) && !findGroup(failed, group.Name)?.Update?.Canary ? withoutCanary(group) : group,
+  );
   if (dependencyCycle({ ...failed, TaskGroups: groups }, () => undefined) === undefined) return groups;
   // The release has reversed a dependency between a service that returns and one that stays.
   return groups.map((group) =>

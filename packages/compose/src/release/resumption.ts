@@ -21,7 +21,16 @@ import {
   wasPassing,
 } from "./copies.js";
 import { hasStoppedDatabase, stopOf } from "./databases.js";
-import { combine, excludes, isOneWay, named, namesOf, startTimeMs, withOtherTasks } from "./groups.js";
+import {
+  combine,
+  excludes,
+  isOneWay,
+  named,
+  namesOf,
+  startTimeMs,
+  withFewestCanaries,
+  withOtherTasks,
+} from "./groups.js";
 import type { Memory, ObservedJob } from "./model.js";
 import { SUCCESSORS_MAX } from "./releases.js";
 import { lastedMs, REVERT_PATIENCE_MS } from "./watch.js";
@@ -84,7 +93,7 @@ function resumptionOf(main: ObservedJob, failed: Job, revert: Job, current: Job)
   if (failing.length === 0) return undefined;
   return {
     direction: "forward",
-    groups: combine(resumable, current.TaskGroups, namesOf(current.TaskGroups), excludes),
+    groups: withFewestCanaries(combine(resumable, current.TaskGroups, namesOf(current.TaskGroups), excludes), failed),
     failing: namesOf(failing),
     reason: `the old version no longer works for ${namesOf(failing).join(", ")}`,
     failingMs: longest(failing.map((group) => recoveryTimeMs(main, failed, group))),

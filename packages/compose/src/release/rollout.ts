@@ -10,6 +10,7 @@ import {
   findGroup,
   hasEndedInPart,
   isCanary,
+  isStopping,
   type Job,
   restartsOf,
   stopDelayReason,
@@ -35,6 +36,7 @@ import {
 import { faultsOf, stopOf } from "./databases.js";
 import {
   areSameGroups,
+  canariesOf,
   isSameGroup,
   mayNeed,
   named,
@@ -53,6 +55,8 @@ import { obstacleOf, PLACEMENT_PATIENCE_MS, type Watch, WAIT } from "./watch.js"
 
 const CRASHES_MAX = 3;
 const SLOW_STOP_MS = 5000;
+/** A slower stop must not hold up the release's later steps. */
+const OLD_COPIES_PATIENCE_MS = 15_000;
 /** How long after the others have started a service may still crash. At its first start, they may need time. */
 const CRASH_PATIENCE_MS = { release: 10_000, firstStart: 45_000 };
 /** Older servers do not end the deployment of a release that is healthy in part. */
@@ -201,6 +205,7 @@ class Rollout {
     if (this.#isDeploying && down.length === 0 && !isOverdue) return WAIT;
     const isEnding = mayEndInPart(watch.main);
     if (watch.lastedMs("partial end", isEnding) < PARTIAL_END_PATIENCE_MS && isEnding) return WAIT;
+    if (this.#awaitsOldCopies()) return WAIT;
     // A copy that keeps crashing runs for a moment after each restart.
     const isCrashing = (group: TaskGroup): boolean =>
       down.length > 0 && this.#copies(group).some((copy) => copy.CrashingUntil && !isHealthy(copy));
@@ -223,6 +228,15 @@ class Rollout {
           ];
     watch.say("heading", `Job "${version.ID}" version ${version.Version} ${state}${rest}${doubt}`);
     return troubled.length === 0 ? "healthy" : "healthyInPart";
+  }
+
+  /** The command waits for their end anyway, and a new copy's crash in that time has to count against the release. */
+  #awaitsOldCopies(): boolean {
+    const { watch, version } = this;
+    const isOld = (copy: AllocListStub): boolean =>
+      copy.JobVersion < version.Version && isStopping(copy) && named(this.#judged, copy.TaskGroup) !== undefined;
+    const hasOld = watch.own.hasSeenUnstable === true && watch.main.allocations.some(isOld);
+    return watch.lastedMs("old copies", hasOld) < OLD_COPIES_PATIENCE_MS && hasOld;
   }
 
   /** The old image of a rollback may hold a credential that is no longer accepted, and still keep running. */
@@ -269,6 +283,11 @@ class Rollout {
       if (!this.#isDeploying && version.Stable) return "waitsForNode";
       if (!this.#changed.some((group) => this.#isUnfinishedUpdate(group))) return "waitsForNode";
       watch.say("heading", `Version ${version.Version} has found no node`);
+      for (const { Name } of withoutNode.filter((one) => canariesOf(one) > 0 && !named(explained, one.Name)))
+        watch.say(
+          "warning",
+          `${Name} needs room for a new copy beside the old ones. Free some, or set \`deploy.update_config.order: stop-first\``,
+        );
       return this.#fail(2, `${namesOf(withoutNode).join(", ")} has found no node`);
     }
     const stall = isBlocked ? undefined : this.#stalledBy(evaluation);

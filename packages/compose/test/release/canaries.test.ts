@@ -45,7 +45,7 @@ test("it is one while the cluster is too old to know the image", async () => {
 test("without room for two it starts one, and says so", async () => {
   expect(await release(clusterWith([[web(1)]]), [web(2)], 1)).toEqual({
     canaries: { web: 1 },
-    warnings: ["web: the nodes lack room, so only one new copy starts before an old one stops."],
+    warnings: ["web: the nodes lack room for several new copies beside the old ones, so one is tried."],
   });
 });
 

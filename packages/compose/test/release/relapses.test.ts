@@ -25,7 +25,12 @@ function startRelease(isStable: boolean) {
       main.versions[0],
       (groups) => ({ kind: "register", image: groups[0].Tasks[0].Config.image }),
     );
-  return Object.assign(look, { version: main.versions[0], copy: main.allocations[0], revert });
+  return Object.assign(look, {
+    version: main.versions[0],
+    copy: main.allocations[0],
+    allocations: main.allocations,
+    revert,
+  });
 }
 
 test("a copy that has crashed only while it started needs no more time", () => {
@@ -119,4 +124,16 @@ test("a copy whose database is on a node that is down blames neither its check n
       absentNode: "server-2",
     },
   });
+});
+
+test.each([
+  ["a crash meanwhile counts", 1, "wait"],
+  ["a slow stop is not awaited", 0, "healthy"],
+])("a release is judged while its old copy stops, and %s", (_, restarts, verdict) => {
+  const look = startRelease(false);
+  look.allocations.push({ ...look.copy, ID: "old", JobVersion: 0, DesiredStatus: "stop" });
+  expect(look(10, "healthy", 0).verdict).toBe("wait");
+  look.version.Stable = true;
+  expect(look(17, "healthy", restarts).verdict).toBe("wait");
+  expect(look(26, "healthy", restarts).verdict).toBe(verdict);
 });
