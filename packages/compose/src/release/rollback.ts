@@ -221,8 +221,11 @@ function revisionsOf(known: Known, versions: readonly Job[], target: Job): Recor
   const endIndex = versions.findLast(({ Version }) => Version > target.Version)?.JobModifyIndex ?? Infinity;
   const revisionOf = (id: string): string | undefined =>
     known.jobs.get(id)?.versions.find(({ JobModifyIndex }) => JobModifyIndex < endIndex)?.Meta?.[REVISION_META];
+  const isNewer = (id: string): boolean =>
+    known.jobs.get(id)?.versions.some(({ Version, JobModifyIndex }) => Version === 0 && JobModifyIndex > endIndex) ===
+    true;
   const ids = [...Object.keys(failed?.ComposeRelease?.Schedules ?? {}), ...periodicOf(known)];
-  return Object.fromEntries(ids.map((id) => [id, revisionOf(id) ?? NOT_KEPT]));
+  return Object.fromEntries(ids.filter((id) => !isNewer(id)).map((id) => [id, revisionOf(id) ?? NOT_KEPT]));
 }
 
 /** The periodic jobs with these revisions. A pause stays. */

@@ -86,6 +86,7 @@ class Cluster {
 
 test.each([
   ["changed", [web(3), nightly(3)], /^report=app:1 web=app:1$/],
+  ["added", [web(3), nightly(3), web(3, 'x-schedule: "@daily"', "mail")], /^report=app:1 web=app:1$/],
   ["removed", [web(3)], /is no longer kept.*add -keep report$/],
 ])("a rollback to a revert whose own release has been dropped, with a schedule %s since", async (_, last, outcome) => {
   const cluster = await Cluster.after([web(1), nightly(1)]);
