@@ -52,6 +52,14 @@ export interface PlacementRequest {
   readonly preferred?: Node | undefined;
   /** The index in the allocation's name. */
   readonly index: number;
+  /** The allocations among which it is to spread, in place of all of its group. */
+  readonly peers?: JobPlacements | undefined;
+}
+
+/** What the scores for spreads and anti-affinity count. */
+interface Neighbors {
+  readonly placements: JobPlacements;
+  readonly spread: SpreadScorer;
 }
 
 /** How well a node suits an allocation. Higher is better in each part. */
@@ -124,7 +132,7 @@ export class GroupPlacer {
   }
 
   /** Returns the best of a few feasible nodes, or a metric that says why there is none. */
-  *choose({ penalized, preferred, index }: PlacementRequest): Generator<void, Choice | AllocMetric> {
+  *choose({ penalized, preferred, index, peers }: PlacementRequest): Generator<void, Choice | AllocMetric> {
     const { nodeSet, job } = this.#scope;
     if (preferred && nodeSet.positions.has(preferred.ID)) {
       const outcome = this.chooseOn(preferred, index, false);
@@ -134,6 +142,7 @@ export class GroupPlacer {
     if (this.feasibility.perAllocation || this.lowDisk.heldCopies.size > 0)
       for (const position of [...this.#rejections.keys()]) this.#reactivate(position);
     const metric = newMetric(nodeSet, job.NodePool);
+    const neighbors = peers && { placements: peers, spread: new SpreadScorer(job, this.#group, peers) };
     const scored: ScoredNode[] = [];
     let best: { node: Node; grant: Grant; score: number } | undefined;
     let counted = 0;
@@ -154,7 +163,7 @@ export class GroupPlacer {
         continue;
       }
       this.#cursor++;
-      const score = this.#score(node, verdict.grant, penalized.has(node.ID));
+      const score = this.#score(node, verdict.grant, penalized.has(node.ID), neighbors);
       scored.push(score);
       if (score.norm > 0 || scored.length - counted > MAX_SKIPPED) counted++;
       if (!best || score.norm > best.score) best = { node, grant: verdict.grant, score: score.norm };
@@ -288,13 +297,19 @@ export class GroupPlacer {
   }
 
   /** Scores that do not apply to the node are left out of the mean. */
-  #score(node: Node, grant: Grant, penalized: boolean): ScoredNode & { readonly counted: number } {
-    const { usage, placements, algorithm, job } = this.#scope;
+  #score(
+    node: Node,
+    grant: Grant,
+    penalized: boolean,
+    neighbors?: Neighbors,
+  ): ScoredNode & { readonly counted: number } {
+    const { usage, algorithm, job } = this.#scope;
+    const placements = neighbors?.placements ?? this.#scope.placements;
     const binpack = fitScore(usage.of(node), this.demand, algorithm);
     const antiAffinity = antiAffinityScore(placements.onNode(node.ID, this.#group.Name), this.#group.Count);
     const penalty = penalized ? -1 : 0;
     const affinity = this.#affinities.length === 0 ? 0 : affinityScore(this.#affinities, node, job.Region);
-    const spread = this.#spread.active ? this.#spread.score(node) : undefined;
+    const spread = this.#spread.active ? (neighbors?.spread ?? this.#spread).score(node) : undefined;
     const devices = grant.deviceScore;
     const counted =
       1 +

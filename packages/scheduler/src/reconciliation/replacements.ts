@@ -12,6 +12,7 @@ import { allocationName } from "./allocation-row.js";
 import { usesDeployments } from "./deployments.js";
 import { awaitedDiskNode } from "./disk-wait.js";
 import { type EvaluationRun, isChoice } from "../evaluation-run.js";
+import { JobPlacements } from "../placement/job-placements.js";
 import type { GroupChanges, Placement } from "./reconciler.js";
 import { chooseWithRoom } from "./room.js";
 import { StopReason } from "./stop-reasons.js";
@@ -98,13 +99,13 @@ function* placeOne(
   }
   if (job !== newest) yield* run.loadNodes(job);
   if (takesOverResources) run.release(previous);
-  const failedOn = previous && reschedules(placement) ? penalizedNodes(previous) : NO_PENALTY;
-  const penalized = placement.canary ? new Set([...failedOn, ...nodesOfCanaries(run, job, group)]) : failedOn;
+  const penalized = previous && reschedules(placement) ? penalizedNodes(previous) : NO_PENALTY;
+  const peers = placement.canary ? otherCanaries(run, job, group, previous) : undefined;
   const requiredNodeID = claim?.NodeID ?? targetNodeID;
   const placer = run.placer(job, group);
   const preferred = requiredNodeID ? run.view.get("nodes", requiredNodeID) : preferredNode(run, group, placement);
   const { outcome, leaving } = yield* chooseWithRoom(run, surplus, preferred?.ID, function* () {
-    const chosen = yield* placer.choose({ penalized, preferred, index });
+    const chosen = yield* placer.choose({ penalized, preferred, index, peers });
     return isChoice(chosen) ? run.withinQuota(job, group, chosen, placement.name) : chosen;
   });
   if (!isChoice(outcome)) {
@@ -147,13 +148,22 @@ function isAtLimit(run: EvaluationRun, group: TaskGroup): boolean {
 }
 
 /**
- * A spread counts the old copies too, although a promotion stops them. Alone, it could put all canaries on a node
- * that has no old copy.
+ * A further canary spreads among the canaries alone, because a promotion stops the old copies. Counting those would put
+ * all canaries on a node that has none of them.
  */
-function nodesOfCanaries(run: EvaluationRun, job: Job, group: TaskGroup): string[] {
+function otherCanaries(
+  run: EvaluationRun,
+  job: Job,
+  group: TaskGroup,
+  previous: Allocation | null,
+): JobPlacements | undefined {
   const hasSpread = Boolean(group.Spreads?.length || job.Spreads?.length);
-  if (!hasSpread || (group.Update?.Canary ?? 0) > SPREAD_CANARIES_MAX) return [];
-  return deployedCopies(run, group).map(({ NodeID }) => NodeID);
+  if (!hasSpread || (group.Update?.Canary ?? 0) > SPREAD_CANARIES_MAX) return undefined;
+  const others = deployedCopies(run, group).filter((one) => one.ID !== previous?.ID && one.ClientStatus !== "unknown");
+  if (others.length === 0) return undefined;
+  const placements = new JobPlacements(run.view);
+  for (const { NodeID } of others) placements.add(group.Name, NodeID);
+  return placements;
 }
 
 /** A copy that stops for a canary counts as displaced, so that it returns if the release is rejected. */
