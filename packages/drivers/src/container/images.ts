@@ -128,7 +128,8 @@ export class Images {
     for (const id of digests) if (await inspectImage(this.#engine, id)) throw foreignImage(request.image);
     const reason =
       "the node lacks the image that the release has chosen, which is from no registry. " +
-      "Load an image of that name on the node, or push one to its registry, and run the Compose file again";
+      "Copy it there with `docker save` and `docker load`. If no machine has it, " +
+      "load another one of that name, and run the Compose file again";
     throw recoverable(errors.imageFailed({ image: request.image, reason }));
   }
 
