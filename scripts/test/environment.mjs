@@ -21,6 +21,8 @@ import { shareRsaKeys } from "./rsa-keys.mjs";
 const BUILT_INS = `Array, ArrayBuffer, BigInt, Boolean, Buffer, DataView, Error, Float64Array, Int32Array, JSON, Map, Math,
   Number, Object, Promise, Reflect, RegExp, Set, String, Symbol, Uint8Array, Uint32Array, WeakMap, WeakSet`;
 
+const REPORTER_TIMER_MS = 110;
+
 const outputDirectory = process.env.STEPPE_TEST_OUTPUT ?? "";
 /** jest-process.mjs describes the work of this process, and removes the directories afterwards. */
 const { directories, repository, runDirectory } = JSON.parse(readFileSync(join(outputDirectory, "work.json"), "utf8"));
@@ -40,6 +42,7 @@ export default class Environment extends TestEnvironment {
   #initialVariables;
   #initialResources;
   #current;
+  #lastingTimers = 0;
 
   async setup() {
     await super.setup();
@@ -59,7 +62,11 @@ export default class Environment extends TestEnvironment {
     const isFile = event.describeBlock?.parent === state.rootDescribeBlock;
     // Jest reports this for the process as a whole.
     if (event.name === "hook_failure" && event.hook.type === "afterAll") this.#recordError(event.error);
-    if (event.name === "run_describe_start" && isFile) this.#enter(event.describeBlock.name);
+    if (event.name === "run_describe_start" && isFile) {
+      const timers = await this.#countLastingTimers();
+      this.#enter(event.describeBlock.name);
+      this.#current.resources.set("Timeout", timers);
+    }
     if (event.name === "run_describe_finish" && isFile) await this.#finish(event.describeBlock.name);
   }
 
@@ -96,6 +103,14 @@ export default class Environment extends TestEnvironment {
 
   #recordError(error) {
     this.#current?.record.errors.push(String(Object(error).stack ?? error));
+  }
+
+  /** Jest's reporter sets a short timer every second. In a file's first count, it would hide a leaked one. */
+  async #countLastingTimers() {
+    const countTimers = () => countResources().get("Timeout") ?? 0;
+    const first = countTimers();
+    if (first > this.#lastingTimers) await sleep(REPORTER_TIMER_MS);
+    return (this.#lastingTimers = Math.min(first, countTimers()));
   }
 
   #enter(file) {
