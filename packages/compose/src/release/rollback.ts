@@ -16,8 +16,10 @@ import { NO_TRAITS } from "../translation/traits.js";
 import type { ProjectJob, Translation } from "../translation/translate.js";
 import {
   areSameGroups,
+  canariesOf,
   combine,
   excludes,
+  hasCanaryWithPort,
   imageSettingsOf,
   imagesOf,
   isOneWay,
@@ -77,7 +79,7 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
   if (typeof target === "string") return { refusal: `${target}. ${NAME_ONE}` };
   const lastRollbackTo = rollbackTargetOf(firstVersionOf(versions, current).ComposeRelease);
   const rollbackTo = (target === current ? lastRollbackTo : undefined) ?? target.Version;
-  const old = adaptedGroups(target, current);
+  const old = adaptedGroups(target, current).map((group) => withUsualCanaries(group, versions));
   const isDatabase = (group: TaskGroup): boolean =>
     group.Tasks.some((task) => registeredServer({ observed: known, groups: [] }, group, task));
   const kept = current.TaskGroups.filter((group) => keeps.includes(group.Name) || isDatabase(group));
@@ -125,6 +127,13 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
   const nodeID = [...changed, ...groups].map(storageNodeOf).find(Boolean) ?? NO_NODE;
   const options = { rollbackTo, checkIndex: current.JobModifyIndex };
   return { target, wanted: { translation, namespace: current.Namespace, key: "", nodeID, options }, lines };
+}
+
+/** A revert has had only one canary. The release lowers the number again if the nodes lack room. */
+function withUsualCanaries(group: TaskGroup, versions: readonly Job[]): TaskGroup {
+  if (!group.Update?.Canary || hasCanaryWithPort(group)) return group;
+  const Canary = versions.reduce((most, version) => Math.max(most, canariesOf(findGroup(version, group.Name))), 0);
+  return { ...group, Update: { ...group.Update, Canary } };
 }
 
 /** The storage's constraint follows those of `deploy.placement`. */

@@ -55,8 +55,8 @@ import { obstacleOf, PLACEMENT_PATIENCE_MS, type Watch, WAIT } from "./watch.js"
 
 const CRASHES_MAX = 3;
 const SLOW_STOP_MS = 5000;
-/** A slower stop must not hold up the release's later steps. */
-const OLD_COPIES_PATIENCE_MS = 15_000;
+/** After the last new copy has become healthy. A slower stop must not hold up the release's later steps. */
+const OBSERVATION_MS = 15_000;
 /** How long after the others have started a service may still crash. At its first start, they may need time. */
 const CRASH_PATIENCE_MS = { release: 10_000, firstStart: 45_000 };
 /** Older servers do not end the deployment of a release that is healthy in part. */
@@ -205,7 +205,7 @@ class Rollout {
     if (this.#isDeploying && down.length === 0 && !isOverdue) return WAIT;
     const isEnding = mayEndInPart(watch.main);
     if (watch.lastedMs("partial end", isEnding) < PARTIAL_END_PATIENCE_MS && isEnding) return WAIT;
-    if (this.#awaitsOldCopies()) return WAIT;
+    if (this.#isStillObserved()) return WAIT;
     // A copy that keeps crashing runs for a moment after each restart.
     const isCrashing = (group: TaskGroup): boolean =>
       down.length > 0 && this.#copies(group).some((copy) => copy.CrashingUntil && !isHealthy(copy));
@@ -230,13 +230,24 @@ class Rollout {
     return troubled.length === 0 ? "healthy" : "healthyInPart";
   }
 
-  /** The command waits for their end anyway, and a new copy's crash in that time has to count against the release. */
-  #awaitsOldCopies(): boolean {
+  /**
+   * A crash has to count against the release while old copies stop, which the command waits for anyway. Copies that
+   * have all started together get the time in which a later one would have started.
+   */
+  #isStillObserved(): boolean {
     const { watch, version } = this;
     const isOld = (copy: AllocListStub): boolean =>
       copy.JobVersion < version.Version && isStopping(copy) && named(this.#judged, copy.TaskGroup) !== undefined;
-    const hasOld = watch.own.hasSeenUnstable === true && watch.main.allocations.some(isOld);
-    return watch.lastedMs("old copies", hasOld) < OLD_COPIES_PATIENCE_MS && hasOld;
+    const hasStartedTogether = (group: TaskGroup): boolean =>
+      group.Count > 1 &&
+      canariesOf(group) >= group.Count &&
+      this.#hasWorkedBefore(group.Name) &&
+      this.#copies(group).every(({ CreateIndex }) => CreateIndex > version.JobModifyIndex);
+    const hasReason = watch.main.allocations.some(isOld) || this.#judged.some(hasStartedTogether);
+    const isWanted = watch.own.hasSeenUnstable === true && hasReason;
+    const isObserved = watch.lastedMs("observed", isWanted) < OBSERVATION_MS && isWanted;
+    if (isObserved) watch.showProgress("observed", `Watching the new copies for up to ${OBSERVATION_MS / 1000} s`);
+    return isObserved;
   }
 
   /** The old image of a rollback may hold a credential that is no longer accepted, and still keep running. */
