@@ -294,7 +294,8 @@ class Rollout {
       if (!this.#isDeploying && version.Stable) return "waitsForNode";
       if (!this.#changed.some((group) => this.#isUnfinishedUpdate(group))) return "waitsForNode";
       watch.say("heading", `Version ${version.Version} has found no node`);
-      for (const { Name } of withoutNode.filter((one) => canariesOf(one) > 0 && !named(explained, one.Name)))
+      const overlapping = withoutNode.filter((one) => canariesOf(one) > 0 && this.#hasWorkedBefore(one.Name));
+      for (const { Name } of overlapping.filter((one) => !named(explained, one.Name)))
         watch.say(
           "warning",
           `${Name} needs room for a new copy beside the old ones. Free some, or set \`deploy.update_config.order: stop-first\``,
