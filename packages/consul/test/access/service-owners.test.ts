@@ -99,7 +99,10 @@ describe("a service name", () => {
   test("goes to one of two jobs that are registered at once", async () => {
     await start();
     const name = "db-${node.datacenter}";
-    expect(await Promise.all([run("prod", name), run("staging", name)])).toEqual(["accepted", REFUSED]);
+    expect([
+      ["accepted", REFUSED],
+      [REFUSED.replace("prod", "staging"), "accepted"],
+    ]).toContainEqual(await Promise.all([run("prod", name), run("staging", name)]));
   });
 
   test("is not taken back by a revert", async () => {
