@@ -49,7 +49,8 @@ export class MachineProbes {
   async #run(node: Node, probe: Probe): Promise<void> {
     const { clock, duties } = this.#context;
     if (this.#probes.get(node.ID) !== probe) return;
-    probe.responds = await (probe.responds ? duties.machineResponds(node, "private") : this.#hasListener(node));
+    const isReachable = await duties.machineResponds(node, "private");
+    probe.responds = isReachable && (probe.responds || (await this.#hasListener(node)));
     probe.nextMs = clock.monotonicMs() + REPEAT_MS;
   }
 

@@ -28,7 +28,7 @@ test("a job's instance on a node without an agent passes while its machine respo
   const machine = { responds: true, listens: true, connections: 0 };
   consul.server.context.duties.machineResponds = (_, address) => {
     if (typeof address === "string") return Promise.resolve(machine.responds || address === "any");
-    const accepts = machine.responds && machine.listens && address.port === 80;
+    const accepts = machine.listens && address.port === 80;
     if (accepts) machine.connections++;
     return Promise.resolve(accepts);
   };
@@ -100,10 +100,12 @@ test("a job's instance on a node without an agent passes while its machine respo
   await consul.json("PUT", "/v1/catalog/deregister", { Node: "other" });
   expect(await passing()).toEqual(["n1"]);
 
+  // A firewall drops the probes of the agent's port, while the service still listens.
   machine.responds = false;
   await pass();
   expect(await passing()).toEqual([]);
   expect(await serfHealth()).toMatchObject({ Output: "Agent not live or unreachable" });
+  expect(machine.connections).toBe(0);
 
   Object.assign(machine, { responds: true, listens: false });
   await pass();
