@@ -33,6 +33,7 @@ export { LeaderLoops } from "./leader-loops.js";
 export { LogVersions } from "./cluster/log-versions.js";
 export { LoopRunner } from "./loops/loop-runner.js";
 export { MultiregionWatcher } from "./deployments/multiregion-watcher.js";
+export { awaitedDisksOf } from "./evaluations/awaited-disks.js";
 export { jobEvaluation } from "./evaluations/job-evaluation.js";
 export { moveAllocations } from "./allocations/move-allocations.js";
 export { nodeEvaluations } from "./nodes/node-evaluations.js";
@@ -94,6 +95,7 @@ export {
   volumeBackupOf,
   type VolumeSet,
   volumeSets,
+  volumeMoveOf,
 } from "./backup/volume-sets.js";
 export { ImageCollector } from "./images.js";
 export { schedulesBehind } from "./compose/unfinished-release.js";

@@ -10,7 +10,6 @@ import { UsageCache } from "./nodes/usage.js";
 import { isNodePin } from "./nodes/volumes.js";
 
 export interface VolumeMove {
-  readonly node: Node;
   readonly names: readonly string[];
   /** The nodes that have had the volumes. */
   readonly formerNodeIDs: readonly string[];
@@ -21,7 +20,8 @@ export interface VolumeMove {
 /** The first reason against the move, as a sentence. */
 export function obstacleToMove(
   view: ReadView,
-  { node, names, formerNodeIDs, users }: VolumeMove,
+  { names, formerNodeIDs, users }: VolumeMove,
+  node: Node,
   random: Random,
 ): string | undefined {
   const usage = new UsageCache().of(view, node).copy();

@@ -1,7 +1,6 @@
 // Has the new node pull the images of the volumes' users, so that no data goes to a node on which they cannot start.
-import { obstacleToMove } from "@steppe/scheduler";
+import { obstacleToMove, type VolumeMove } from "@steppe/scheduler";
 import { registryLoginOf } from "@steppe/server-context";
-import { pause } from "@steppe/shared";
 import {
   type DynamicHostVolume,
   findGroup,
@@ -15,9 +14,9 @@ import {
 import { errors } from "./errors.js";
 import { requestOfNode } from "./node-work.js";
 import { sourcesOf, type StepResult, volumeOf } from "./operation.js";
-import { POLL_MS, type StepRun } from "./step-run.js";
+import { pollUntil, type StepRun } from "./step-run.js";
 import { isNodeSilent, usersOf } from "./switching-steps.js";
-import { groupsNeeding, nodeNameOf } from "./volume-sets.js";
+import { nodeNameOf, volumeMoveOf } from "./volume-sets.js";
 
 const PULL_MS_MAX = 30 * 60_000;
 /** The service is down meanwhile, and the task pulls its image anyway. */
@@ -52,7 +51,9 @@ export async function pullImages(run: StepRun): Promise<StepResult> {
  */
 async function pullAfterLoss(run: StepRun, nodeID: string, volumes: readonly DynamicHostVolume[]): Promise<void> {
   const { state } = run.context;
-  const tasks = groupsNeeding(state, volumes).flatMap(({ group }) => group.Tasks);
+  const names = run.row.Operation.Transfers.map(({ Name }) => Name);
+  const move = volumeMoveOf(state, volumes, names);
+  const tasks = move.users.flatMap(({ group }) => group.Tasks);
   const missingOn = async (id: string): Promise<Map<string, string | undefined>> => {
     const reasons = new Map<string, string | undefined>();
     for await (const { image, reason } of missingImages(run, id, tasks, PULL_AFTER_LOSS_MS_MAX))
@@ -61,7 +62,7 @@ async function pullAfterLoss(run: StepRun, nodeID: string, volumes: readonly Dyn
   };
   const failed = new Map([...(await missingOn(nodeID))].filter(([, reason]) => reason !== undefined));
   if (failed.size === 0) return;
-  const others = otherNodesFor(run, nodeID, volumes);
+  const others = otherNodesFor(run, nodeID, move);
   const results = await Promise.all(others.map(({ ID }) => missingOn(ID).catch(() => failed)));
   run.signal.throwIfAborted();
   for (const [at, missing] of results.entries()) {
@@ -72,17 +73,11 @@ async function pullAfterLoss(run: StepRun, nodeID: string, volumes: readonly Dyn
 }
 
 /** Some nodes to which the same restore would not be refused. */
-function otherNodesFor({ context, row }: StepRun, nodeID: string, volumes: readonly DynamicHostVolume[]): Node[] {
-  const { state, random } = context;
-  const move = {
-    names: row.Operation.Transfers.map(({ Name }) => Name),
-    formerNodeIDs: volumes.flatMap(({ NodeID, FormerNodeIDs }) => [NodeID, ...(FormerNodeIDs ?? [])]),
-    users: groupsNeeding(state, volumes),
-  };
+function otherNodesFor({ context: { state, random } }: StepRun, nodeID: string, move: VolumeMove): Node[] {
   const found: Node[] = [];
   for (const node of state.scan("nodes")) {
     const isOpen = !isUnresponsiveNode(node) && node.SchedulingEligibility === NodeEligibility.eligible;
-    if (node.ID !== nodeID && isOpen && !obstacleToMove(state, { ...move, node }, random)) found.push(node);
+    if (node.ID !== nodeID && isOpen && !obstacleToMove(state, move, node, random)) found.push(node);
     if (found.length === OTHER_NODES_MAX) break;
   }
   return found;
@@ -104,13 +99,9 @@ async function* missingImages(
     const Login = registryLoginOf(context, Namespace, image);
     const NamespaceIndex = context.state.get("namespaces", Namespace)?.CreateIndex;
     const body = { Image: image, Digests, Login, Namespace, NamespaceIndex, Attempt: row.Operation.ID };
-    const endMs = context.clock.monotonicMs() + limitMs;
-    let pull: Partial<NodeImage>;
-    for (;;) {
-      pull = await requestOfNode<Partial<NodeImage>>(context, nodeID, { url: "/v1/client/image-pull", body }, run);
-      if (pull.Status !== "pulling" || context.clock.monotonicMs() >= endMs) break;
-      await pause(context.clock, POLL_MS, run.signal);
-    }
+    const request = (): Promise<Partial<NodeImage>> =>
+      requestOfNode(context, nodeID, { url: "/v1/client/image-pull", body }, run);
+    const pull = await pollUntil(run, limitMs, request, ({ Status }) => Status !== "pulling");
     if (pull.Status === "failed") yield { image, reason: pull.Error ?? "" };
     else if (pull.Status === "pulling") yield { image, reason: undefined };
   }

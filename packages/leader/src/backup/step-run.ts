@@ -8,7 +8,7 @@ import { workOnNode } from "./node-work.js";
 import type { RunningSet } from "./operation.js";
 import { backupSecretsOf } from "./settings.js";
 
-export const POLL_MS = 100;
+const POLL_MS = 100;
 
 /** One attempt at the recorded step of an operation. */
 export interface StepRun {
@@ -29,16 +29,28 @@ export function runTask(run: StepRun, nodeID: string, Task: BackupTask): Promise
   return workOnNode(run.context, nodeID, { Slot, Namespace, Index, Repository, Task }, run);
 }
 
-/** Waits until `look` finds no obstacle. After the limit, it throws the obstacle. */
-export async function waitUntilClear(
+/** Looks until a result `isFinal`, or the limit has passed. Resolves with the last result. */
+export async function pollUntil<T>(
   { context: { clock }, signal }: StepRun,
   limitMs: number,
-  look: () => Error | undefined | Promise<Error | undefined>,
-): Promise<void> {
+  look: () => T | Promise<T>,
+  isFinal: (result: T) => boolean,
+): Promise<T> {
   const endMs = clock.monotonicMs() + limitMs;
-  for (let obstacle = await look(); obstacle; obstacle = await look()) {
-    if (clock.monotonicMs() >= endMs) throw obstacle;
+  for (;;) {
+    const result = await look();
+    if (isFinal(result) || clock.monotonicMs() >= endMs) return result;
     await pause(clock, POLL_MS, signal);
     signal.throwIfAborted();
   }
+}
+
+/** Waits until `look` finds no obstacle. After the limit, it throws the obstacle. */
+export async function waitUntilClear(
+  run: StepRun,
+  limitMs: number,
+  look: () => Error | undefined | Promise<Error | undefined>,
+): Promise<void> {
+  const obstacle = await pollUntil(run, limitMs, look, (found) => !found);
+  if (obstacle) throw obstacle;
 }

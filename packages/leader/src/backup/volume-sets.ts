@@ -107,6 +107,17 @@ export function groupsNeeding(view: ReadView, volumes: readonly DynamicHostVolum
   return [...new Map(users.map((user) => [JSON.stringify([user.job.ID, user.group.Name, user.index]), user])).values()];
 }
 
+/** `names` are those of all volumes that the target gets. */
+export const volumeMoveOf = (
+  view: ReadView,
+  volumes: readonly DynamicHostVolume[],
+  names: readonly string[],
+): VolumeMove => ({
+  names,
+  formerNodeIDs: volumes.flatMap(({ NodeID, FormerNodeIDs }) => [NodeID, ...(FormerNodeIDs ?? [])]),
+  users: groupsNeeding(view, volumes),
+});
+
 /** A set is named after the project or job that uses its volumes. Without one, a volume stays in its last set. */
 export function volumeSets(view: ReadView): VolumeSet[] {
   const recorded = new Map<string, SavedVolume>();

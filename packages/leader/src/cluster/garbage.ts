@@ -23,6 +23,8 @@ import {
   serverTerminal,
 } from "@steppe/structs";
 
+import { diskWaitRecordOf } from "../evaluations/awaited-disks.js";
+
 import { nodesByMachine } from "../machines.js";
 import type { CopyRecords } from "./copy-records.js";
 
@@ -116,12 +118,10 @@ export function isGarbageEvaluation(view: ReadView, evaluation: Evaluation, run:
   );
 }
 
-/** A wait for a sticky disk has no blocked evaluation, so the scheduler's last run is its only record. */
-function recordsCurrentDiskWait(view: ReadView, evaluation: Evaluation): boolean {
-  const { AwaitedDisks, Namespace, JobID, SnapshotIndex: ownIndex = 0 } = evaluation;
+function recordsCurrentDiskWait(view: ReadView, { ID, AwaitedDisks, Namespace, JobID }: Evaluation): boolean {
   const key = jobKey(Namespace, JobID);
   if (!AwaitedDisks || !view.get("jobs", key)) return false;
-  return view.byIndex("evaluations", "byJob", key).every(({ SnapshotIndex = 0 }) => SnapshotIndex <= ownIndex);
+  return diskWaitRecordOf(view.byIndex("evaluations", "byJob", key))?.ID === ID;
 }
 
 export function isGarbageDeployment(view: ReadView, deployment: Deployment, run: CollectionRun): boolean {

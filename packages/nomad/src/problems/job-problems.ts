@@ -1,5 +1,5 @@
 // Which states of a job's health need a person. A start, a release, a restart and a move pass through bad states too.
-import { type Finding, schedulesBehind } from "@steppe/leader";
+import { awaitedDisksOf, type Finding, schedulesBehind } from "@steppe/leader";
 import { isAbandonedBy, isFullyRunning } from "@steppe/scheduler";
 import { namespaceFlag, NS_PER_MS } from "@steppe/shared";
 import { type Change, jobKey, type ReadView, rememberedRuns } from "@steppe/state";
@@ -34,7 +34,6 @@ import {
 
 import { allocationProblems, currentAllocations } from "../handlers/allocations/allocation-problems.js";
 import { crashingUntil } from "../handlers/allocations/crash.js";
-import { awaitedDisksOf } from "../handlers/jobs/awaited-disks.js";
 import { allRun, hasStoppedCrashing } from "../handlers/jobs/job-health.js";
 import { ownDeployments } from "../handlers/jobs/job-reads.js";
 import { healthIn, problemFacts } from "../handlers/jobs/job-statuses.js";

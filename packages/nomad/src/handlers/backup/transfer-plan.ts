@@ -1,12 +1,12 @@
 // Decides what a restore, a move or a verification fills on which node, and refuses what would harm a job.
 import {
   allocationsOfVolume,
-  groupsNeeding,
   isCovered,
   isNodeSilent,
   minuteText,
   nameInState,
   nodeNameOf,
+  volumeMoveOf,
 } from "@steppe/leader";
 import { obstacleToMove, poolsClosedTo } from "@steppe/scheduler";
 import type { ServerContext } from "@steppe/server-context";
@@ -183,18 +183,18 @@ function checkMove(
       `node ${nodeNameOf(state, silent.NodeID)} does not respond. If it is lost, use \`steppe backup restore\``,
     );
   if (request.Force || volumes.length === 0) return;
-  const users = groupsNeeding(state, volumes);
-  const formerNodeIDs = volumes.flatMap(({ NodeID, FormerNodeIDs }) => [NodeID, ...(FormerNodeIDs ?? [])]);
+  const names = all.map(({ name }) => name);
+  const move = volumeMoveOf(state, volumes, names);
   const batch = volumes
     .flatMap((volume) => allocationsOfVolume(state, volume))
     .find((alloc) => !terminalStatus(alloc) && alloc.Job.Type === JobType.batch);
   const [obstacle] = [
     node.SchedulingEligibility !== NodeEligibility.eligible && `node ${node.Name} is not eligible`,
     request.Kind === "move" && batch && `${batch.Name} is running, and would be interrupted`,
-    ...users.flatMap(({ group }) =>
+    ...move.users.flatMap(({ group }) =>
       nodePlacesOf(group).map((place) => `${group.Name} also writes to ${place}, which stays behind`),
     ),
-    obstacleToMove(state, { node, names: all.map(({ name }) => name), formerNodeIDs, users }, random),
+    obstacleToMove(state, move, node, random),
   ].filter(Boolean);
   if (obstacle) throw refused(`${obstacle}. Change that, or add -force`);
 }

@@ -1,4 +1,5 @@
 import { compileFilter, filterRowSchemas } from "@steppe/api";
+import { awaitedDisksOf } from "@steppe/leader";
 import { approvedCount, jobKey, modifyKey, newestRunFirst, type ReadView, rememberedRuns } from "@steppe/state";
 import {
   type Allocation,
@@ -28,7 +29,6 @@ import {
 import type { ProblemFacts } from "../allocations/allocation-problems.js";
 import type { Handlers } from "../nomad-context.js";
 import { nextTokenHeader } from "../pages.js";
-import { awaitedDisksOf } from "./awaited-disks.js";
 import { healthOf, type JobFacts } from "./job-health.js";
 import { describeStrandedVolumes } from "./stranded-volumes.js";
 

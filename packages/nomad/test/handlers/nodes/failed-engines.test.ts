@@ -1,8 +1,8 @@
 import { afterEach, expect, test } from "@jest/globals";
+import { awaitedDisksOf } from "@steppe/leader";
 import { runToCompletion } from "@steppe/shared";
 import { ENGINE_WAIT_EVENT, FAILED_SOCKETS_ATTRIBUTE } from "@steppe/structs";
 
-import { awaitedDisksOf } from "../../../src/handlers/jobs/awaited-disks.js";
 import { JobProblems } from "../../../src/problems/job-problems.js";
 import { engineProblems } from "../../../src/problems/machine-problems.js";
 import { addWorker } from "../scheduling.js";
