@@ -19,11 +19,15 @@ export async function checkMachinesAreOff(
 }
 
 /** Those of the nodes at whose address only their own machine can respond. */
-export function withOwnMachine(view: ReadView, nodes: readonly Node[]): Node[] {
+export function withOwnMachine(
+  view: ReadView,
+  nodes: readonly Node[],
+  all: Iterable<Node> = view.scan("nodes"),
+): Node[] {
   // A restored cluster has the nodes of the original one, which may be meant to run on.
   if (nodes.length === 0 || areBackupsSuspended(view)) return [];
   const ids = new Set(nodes.map(({ ID }) => ID));
-  const others = [...view.scan("nodes")].filter((node) => !ids.has(node.ID) && !isUnresponsiveNode(node));
+  const others = [...all].filter((node) => !ids.has(node.ID) && !isUnresponsiveNode(node));
   const reused = new Set(others.map(({ HTTPAddr }) => HTTPAddr));
   return nodes.filter((node) => !sharesMachine(node) && !reused.has(node.HTTPAddr));
 }

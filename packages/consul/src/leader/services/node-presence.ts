@@ -72,11 +72,12 @@ export class NodePresence implements Reconciler {
 
   async reconcile(): Promise<void> {
     const { state, clock, propose } = this.#context;
-    const unconfirmed = [...state.scan("nodes")].filter((node) => hasUnconfirmedServices(state, node));
+    const nodes = [...state.scan("nodes")];
+    const unconfirmed = nodes.filter((node) => hasUnconfirmedServices(state, node));
     const lastVerdict = ({ Name }: Node): boolean =>
       state.get("catalogChecks", checkKey(Name, SERF_HEALTH))?.Output !== LIVENESS.failed.Output;
-    this.#probes.follow(withOwnMachine(state, unconfirmed), lastVerdict);
-    const wanted = this.#desiredRegistrations();
+    this.#probes.follow(withOwnMachine(state, unconfirmed, nodes), lastVerdict);
+    const wanted = this.#desiredRegistrations(nodes);
     const registrations = [...wanted.values()].filter((registration) => !isInCatalog(state, registration));
     if (registrations.length > 0) await propose("catalogRegister", { registrations, nowMs: clock.nowMs() });
     await this.#removeDeparted(wanted);
@@ -99,11 +100,11 @@ export class NodePresence implements Reconciler {
   }
 
   /** The desired registrations. An agent that is both server and node agent is one node, alive while either role is. */
-  #desiredRegistrations(): Map<string, CatalogRegistration> {
-    const { config, members, state } = this.#context;
+  #desiredRegistrations(nodes: readonly Node[]): Map<string, CatalogRegistration> {
+    const { config, members } = this.#context;
     const wanted = new Map<string, CatalogRegistration>();
     const ready = new Set<string>();
-    for (const node of state.scan("nodes")) {
+    for (const node of nodes) {
       // A reinstalled machine has the name of its old node, which is down and must not end the new one's sessions.
       if (node.Status === NodeStatus.ready && !(isSilentNode(node) && ready.has(node.Name))) ready.add(node.Name);
       else if (ready.has(node.Name)) continue;
