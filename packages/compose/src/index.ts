@@ -43,7 +43,13 @@ export {
   withTypedWords,
 } from "./release/one-off.js";
 export { foreignJobReason, isReleasedJob } from "./release/refusals.js";
-export { releaseOf, releasesOf, rollbackTargetOf, unreleasedSchedules } from "./release/releases.js";
+export {
+  releaseOf,
+  releasesOf,
+  rollbackTargetOf,
+  scheduleRevisionsOf,
+  unreleasedSchedules,
+} from "./release/releases.js";
 export { oldValueRisks, tasksToCompare } from "./release/old-values.js";
 export { passwordVerdict } from "./release/password-release.js";
 export { earlierPasswords, passwordsToTry } from "./release/passwords.js";

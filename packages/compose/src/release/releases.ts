@@ -139,6 +139,29 @@ export const releaseOf = (
 export const rollbackTargetOf = (release: Job["ComposeRelease"]): number | undefined =>
   release?.IsRollback ? (release.RollbackTo ?? 0) : undefined;
 
+const NOT_KEPT = "not kept";
+
+/**
+ * The revision of each periodic job in the target's time. A revert records none, and the release before it may have
+ * been dropped. The versions of the `periodic` jobs then tell, because a run registers them after its main job.
+ */
+export function scheduleRevisionsOf(
+  versions: readonly Job[],
+  target: Job,
+  periodic: ReadonlyMap<string, readonly Job[]>,
+): Record<string, string> {
+  const release = releaseOf(versions, target);
+  if (release) return release.Schedules ?? {};
+  const failed = failedReleaseOf(versions, target);
+  const endIndex = versions.findLast(({ Version }) => Version > target.Version)?.JobModifyIndex ?? Infinity;
+  const revisionOf = (id: string): string | undefined =>
+    periodic.get(id)?.find(({ JobModifyIndex }) => JobModifyIndex < endIndex)?.Meta?.[REVISION_META];
+  const isNewer = (id: string): boolean =>
+    periodic.get(id)?.some(({ Version, JobModifyIndex }) => Version === 0 && JobModifyIndex > endIndex) === true;
+  const ids = [...Object.keys(failed?.ComposeRelease?.Schedules ?? {}), ...periodic.keys()];
+  return Object.fromEntries(ids.filter((id) => !isNewer(id)).map((id) => [id, revisionOf(id) ?? NOT_KEPT]));
+}
+
 type ScheduleRow = Pick<Job, "ID" | "Stop"> & Partial<Pick<Job, "Meta">>;
 
 /**

@@ -16,10 +16,8 @@ import { NO_TRAITS } from "../translation/traits.js";
 import type { ProjectJob, Translation } from "../translation/translate.js";
 import {
   areSameGroups,
-  canariesOf,
   combine,
   excludes,
-  hasCanaryWithPort,
   imageSettingsOf,
   imagesOf,
   isOneWay,
@@ -29,9 +27,10 @@ import {
   nodeOf,
   volumesOf,
   withSharedVolumes,
+  withUsualCanaries,
 } from "./groups.js";
 import { type History, NO_NODE, type Observed, type Wanted } from "./model.js";
-import { failedReleaseOf, firstVersionOf, releaseOf, releasesOf, rollbackTargetOf } from "./releases.js";
+import { firstVersionOf, releaseOf, releasesOf, rollbackTargetOf, scheduleRevisionsOf } from "./releases.js";
 import { registeredPlaces, registeredServer } from "./storage-places.js";
 
 export interface RollbackRequest {
@@ -57,7 +56,6 @@ export type Rollback = { readonly refusal: string } | RollbackPlan;
 type Known = Pick<Observed, "jobs" | "values">;
 
 const NAME_ONE = "`steppe compose releases` lists those that you can name";
-const NOT_KEPT = "not kept";
 const USE_FILE = "Run the file of that release instead";
 
 export function planRollback(request: RollbackRequest, known: Known): Rollback {
@@ -79,7 +77,7 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
   if (typeof target === "string") return { refusal: `${target}. ${NAME_ONE}` };
   const lastRollbackTo = rollbackTargetOf(firstVersionOf(versions, current).ComposeRelease);
   const rollbackTo = (target === current ? lastRollbackTo : undefined) ?? target.Version;
-  const old = adaptedGroups(target, current).map((group) => withUsualCanaries(group, versions));
+  const old = withUsualCanaries(adaptedGroups(target, current));
   const isDatabase = (group: TaskGroup): boolean =>
     group.Tasks.some((task) => registeredServer({ observed: known, groups: [] }, group, task));
   const kept = current.TaskGroups.filter((group) => keeps.includes(group.Name) || isDatabase(group));
@@ -99,11 +97,12 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
     if (hasOldDatabase) return `${group.Name} would start a database on files that may have changed. ${USE_FILE}`;
     return storageRisk(group, current, request.allowsOldImage || asksForRollback.includes(group.Name)) ?? [];
   });
+  const periodic = new Map(periodicOf(known).map((id) => [id, known.jobs.get(id)?.versions ?? []]));
   const {
     schedules,
     lines: scheduleLines,
     obstacles,
-  } = schedulesOf(request, known, revisionsOf(known, versions, target), releaseOf(versions, current));
+  } = schedulesOf(request, known, scheduleRevisionsOf(versions, target, periodic), releaseOf(versions, current));
   if (risks.length + obstacles.length > 0) return { refusal: [...risks, ...obstacles].join("\n") };
   const removed = namesOf(current.TaskGroups).filter((name) => !named(groups, name));
   const staying = kept.filter((group) => !isSameGroup(group, named(old, group.Name)));
@@ -127,13 +126,6 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
   const nodeID = [...changed, ...groups].map(storageNodeOf).find(Boolean) ?? NO_NODE;
   const options = { rollbackTo, checkIndex: current.JobModifyIndex };
   return { target, wanted: { translation, namespace: current.Namespace, key: "", nodeID, options }, lines };
-}
-
-/** A revert has had only one canary. The release lowers the number again if the nodes lack room. */
-function withUsualCanaries(group: TaskGroup, versions: readonly Job[]): TaskGroup {
-  if (!group.Update?.Canary || hasCanaryWithPort(group)) return group;
-  const Canary = versions.reduce((most, version) => Math.max(most, canariesOf(findGroup(version, group.Name))), 0);
-  return { ...group, Update: { ...group.Update, Canary } };
 }
 
 /** The storage's constraint follows those of `deploy.placement`. */
@@ -218,24 +210,6 @@ const periodicOf = ({ jobs }: Known): string[] =>
 
 /** What `-keep` calls a schedule. Of a removed one, only the job's ID is left. */
 const serviceOf = (id: string, project: string): string => id.replace(`${project}-`, "").replace(/-schedule$/, "");
-
-/**
- * The revision of each periodic job in the target's time. A revert records none, and the release before it may have
- * been dropped. The jobs' own versions then tell, because a run registers them after its main job.
- */
-function revisionsOf(known: Known, versions: readonly Job[], target: Job): Record<string, string> {
-  const release = releaseOf(versions, target);
-  if (release) return release.Schedules ?? {};
-  const failed = failedReleaseOf(versions, target);
-  const endIndex = versions.findLast(({ Version }) => Version > target.Version)?.JobModifyIndex ?? Infinity;
-  const revisionOf = (id: string): string | undefined =>
-    known.jobs.get(id)?.versions.find(({ JobModifyIndex }) => JobModifyIndex < endIndex)?.Meta?.[REVISION_META];
-  const isNewer = (id: string): boolean =>
-    known.jobs.get(id)?.versions.some(({ Version, JobModifyIndex }) => Version === 0 && JobModifyIndex > endIndex) ===
-    true;
-  const ids = [...Object.keys(failed?.ComposeRelease?.Schedules ?? {}), ...periodicOf(known)];
-  return Object.fromEntries(ids.filter((id) => !isNewer(id)).map((id) => [id, revisionOf(id) ?? NOT_KEPT]));
-}
 
 /** The periodic jobs with these revisions. A pause stays. */
 function schedulesOf(

@@ -1,6 +1,7 @@
 // How a group is placed, restarted, released and moved.
 import { AccessMode, type Input, type UpdateStrategy } from "@steppe/structs";
 
+import { canaryCount } from "./canary-count.js";
 import { constraintsOf, equals, gracePeriodNs } from "./container.js";
 import { type ConstraintInput, durationNs, type GroupInput, seconds, type Subject, withoutEmpty } from "./context.js";
 import { databaseDirectory } from "./databases.js";
@@ -202,12 +203,8 @@ function releaseRules(
   if (action === "continue")
     owner.warn(["deploy", "update_config"], "`failure_action: continue` has no effect: a failed release stops.");
   const count = Math.max(1, owner.replicas);
-  // After the promotion an old copy stops before its successor starts, so with one canary of two, one copy would serve
-  // alone. More canaries could exhaust a database's connections, and each with a fixed port needs a free node.
-  // Servers of 0.2.0, on which no image is known, may put both on one node.
-  const usual = hasFixedPort || owner.image === undefined ? 1 : Math.min(count, 2);
-  // Others wait until all its copies are healthy. If the old ones are not, one canary would never be promoted.
-  const canaries = awaitedAs.length > 0 ? count : usual;
+  const isImageKnown = owner.image !== undefined;
+  const canaries = canaryCount({ count, isAwaited: awaitedAs.length > 0, hasFixedPort, isImageKnown });
   return {
     MaxParallel: Math.min(parallelism || count, count),
     AutoRevert: action === "rollback",

@@ -5,7 +5,7 @@ import { printable } from "../model/problems.js";
 import type { KnownImage, Subject, TaskInput } from "./context.js";
 
 /** The key in a task's `meta` with the image's volumes, program and check. */
-const IMAGE_META = "compose_image";
+export const IMAGE_META = "compose_image";
 
 export type PullPolicy = "missing" | "always" | "never";
 

@@ -179,15 +179,18 @@ async function revertSchedules(
   number: number,
 ): Promise<void> {
   const { api } = invocation;
-  const { releaseOf } = await import("@steppe/compose");
+  const { scheduleRevisionsOf } = await import("@steppe/compose");
   const { REVISION_META } = await import("@steppe/structs");
   const target = versions.find(({ Version }) => Version === number);
-  const revisions = (target && releaseOf(versions, target)?.Schedules) ?? {};
+  const histories = new Map<string, readonly ResponseOf<"getJob">[]>();
+  for (const row of target ? schedules : [])
+    histories.set(row.ID, (await api.request("listJobVersions", byId(row))).Versions ?? []);
+  const revisions = target ? scheduleRevisionsOf(versions, target, histories) : {};
   for (const row of schedules) {
     const revision = revisions[row.ID];
     if (revision && revision === row.Meta?.[REVISION_META]) continue;
     // A revert would start a paused schedule.
-    const own = revision && !row.Stop ? (await api.request("listJobVersions", byId(row))).Versions : [];
+    const own = revision && !row.Stop ? histories.get(row.ID) : [];
     const found = own?.find(({ Meta, Stop }) => !Stop && Meta?.[REVISION_META] === revision);
     if (found) {
       await api.request("revertJob", { ...byId(row), body: { JobID: row.ID, JobVersion: found.Version } });
