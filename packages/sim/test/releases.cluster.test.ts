@@ -61,6 +61,18 @@ describe("a Compose project on a simulated cluster", () => {
     expect(story).toContain(`Failed because ${reason}`);
   });
 
+  test.each([undefined, "detached", "killed before an election"] as const)(
+    "keeps the old web service if the new one crashes just after it is healthy, with the interruption %s",
+    async (kind) => {
+      const interruption = kind && { kind, registration: 1 };
+      const release = { change: "web's setting", failure: crash("web"), crashesLate: true, interruption } as const;
+      const { outcomes, story } = await runReleases([FIRST, release]);
+      expect(story).toContain("web keeps crashing");
+      expect(outcomes[1].serving).toEqual(["db:1", "web:1", "worker:1"]);
+      expect(story.slice(0, story.indexOf("the corrected file")).match(/web starts on .*1\)/g)).toHaveLength(2);
+    },
+  );
+
   test("releases another service while the node with the storage is down", async () => {
     const interruption = { kind: "node down", registration: 1 } as const;
     const { outcomes, story } = await runReleases(

@@ -196,6 +196,8 @@ export interface StageMemory {
   hasKeptRecord?: boolean;
   /** The groups whose promotion this run has requested before the servers' own. */
   promotedEarly?: string[];
+  /** The observation of canaries has delayed the stop of old copies, whose room another service may need. */
+  hasObservedCanaries?: boolean;
   /** The followed version was not yet stable when this run began to judge it. */
   hasSeenUnstable?: boolean;
   /** Somebody else has stopped or changed the main job, so repeating the command would undo that. */

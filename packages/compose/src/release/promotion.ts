@@ -7,7 +7,12 @@ import type { Step } from "./model.js";
 import type { Watch } from "./watch.js";
 
 /** Promotes those of the `judged` groups whose canaries wait only for a group that does not count. */
-export function earlyPromotion({ main, own }: Watch, version: Job, judged: readonly string[]): Step | undefined {
+export function earlyPromotion(
+  { main, own }: Watch,
+  version: Job,
+  { judged, observed }: Readonly<Record<"judged" | "observed", readonly string[]>>,
+): Step | undefined {
+  if (observed.length > 0) return undefined;
   const deployment = deploymentOf(main, version);
   if (!deployment || !deploymentActive(deployment)) return undefined;
   const waiting = Object.entries(deployment.TaskGroups).filter(

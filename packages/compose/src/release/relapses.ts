@@ -5,7 +5,7 @@ import { type AllocListStub, restartsOf } from "@steppe/structs";
 import { hasRestartedSincePassing, isHealthy } from "./copies.js";
 import type { Watch } from "./watch.js";
 
-const RECOVERY_MS = 30_000;
+export const RECOVERY_MS = 30_000;
 const RELAPSES_MAX = 1;
 
 /** Call it at every look. Returns whether the copy has crashed after being healthy, and has not recovered for long. */

@@ -48,6 +48,7 @@ import {
 } from "./groups.js";
 import { lastWorking, removedGroups, versionsUpTo } from "./history.js";
 import type { Step } from "./model.js";
+import { OBSERVATION_MS, observeCanaries } from "./observation.js";
 import { mayEndInPart } from "./partial-end.js";
 import { earlyPromotion } from "./promotion.js";
 import { keepsRelapsing, trackRelapses } from "./relapses.js";
@@ -55,8 +56,6 @@ import { obstacleOf, PLACEMENT_PATIENCE_MS, type Watch, WAIT } from "./watch.js"
 
 const CRASHES_MAX = 3;
 const SLOW_STOP_MS = 5000;
-/** After the last new copy has become healthy. A slower stop must not hold up the release's later steps. */
-const OBSERVATION_MS = 15_000;
 /** How long after the others have started a service may still crash. At its first start, they may need time. */
 const CRASH_PATIENCE_MS = { release: 10_000, firstStart: 45_000 };
 /** Older servers do not end the deployment of a release that is healthy in part. */
@@ -86,6 +85,9 @@ export function isRevertedFor(watch: Watch, version: Job, groups: readonly strin
   const rollout = new Rollout(watch, version);
   return groups.some((name) => rollout.isRevertedFor(name));
 }
+
+/** Whether the version's canaries must not be promoted yet, even if all are healthy. */
+export const isObserved = (watch: Watch, version: Job): boolean => new Rollout(watch, version).observe().length > 0;
 
 class Rollout {
   /** The groups that the stage releases, and that differ from the last stable version or the one before. */
@@ -146,6 +148,11 @@ class Rollout {
     const { watch, version } = this;
     if (!named(this.#judged, name) || watch.release.PauseOnFailure?.includes(name)) return false;
     return version.Stable ? this.#isLateFailure(name) : this.#isReplacement(name);
+  }
+
+  /** The groups whose healthy canaries are still observed. */
+  observe(): string[] {
+    return namesOf(this.#judged.filter((group) => observeCanaries(this.watch, this.version, group)));
   }
 
   /** A deployment counts each copy's first health, so it can succeed while this run still waits for a service. */
@@ -230,24 +237,13 @@ class Rollout {
     return troubled.length === 0 ? "healthy" : "healthyInPart";
   }
 
-  /**
-   * A crash has to count against the release while old copies stop, which the command waits for anyway. Copies that
-   * have all started together get the time in which a later one would have started.
-   */
+  /** A crash has to count against the release while old copies stop. A slow stop must not hold up its later steps. */
   #isStillObserved(): boolean {
     const { watch, version } = this;
     const isOld = (copy: AllocListStub): boolean =>
       copy.JobVersion < version.Version && isStopping(copy) && named(this.#judged, copy.TaskGroup) !== undefined;
-    const hasStartedTogether = (group: TaskGroup): boolean =>
-      group.Count > 1 &&
-      canariesOf(group) >= group.Count &&
-      this.#hasWorkedBefore(group.Name) &&
-      this.#copies(group).every(({ CreateIndex }) => CreateIndex > version.JobModifyIndex);
-    const hasReason = watch.main.allocations.some(isOld) || this.#judged.some(hasStartedTogether);
-    const isWanted = watch.own.hasSeenUnstable === true && hasReason;
-    const isObserved = watch.lastedMs("observed", isWanted) < OBSERVATION_MS && isWanted;
-    if (isObserved) watch.showProgress("observed", `Watching the new copies for up to ${OBSERVATION_MS / 1000} s`);
-    return isObserved;
+    const isWanted = watch.own.hasSeenUnstable === true && watch.main.allocations.some(isOld);
+    return watch.lastedMs("old copies stop", isWanted) < OBSERVATION_MS && isWanted;
   }
 
   /** The old image of a rollback may hold a credential that is no longer accepted, and still keep running. */
@@ -290,7 +286,10 @@ class Rollout {
     const fault = this.#findFault();
     // While a service has no node, others may crash only because they miss it.
     if (fault && !isBlocked) return this.#giveUp(fault);
-    if (watch.lastedMs("blocked", isBlocked) > PLACEMENT_PATIENCE_MS) {
+    const observed = this.observe();
+    if (observed.length > 0) watch.own.hasObservedCanaries = true;
+    const patienceMs = PLACEMENT_PATIENCE_MS + (watch.own.hasObservedCanaries ? OBSERVATION_MS : 0);
+    if (watch.lastedMs("blocked", isBlocked) > patienceMs) {
       if (!this.#isDeploying && version.Stable) return "waitsForNode";
       if (!this.#changed.some((group) => this.#isUnfinishedUpdate(group))) return "waitsForNode";
       watch.say("heading", `Version ${version.Version} has found no node`);
@@ -316,7 +315,7 @@ class Rollout {
     }
     if (watch.lastedMs("no deadline", !this.#isDeploying) > PATIENCE_MAX_MS)
       return watch.end(1, `Job "${version.ID}" is not healthy. ${why}`);
-    return earlyPromotion(watch, version, namesOf(this.#judged)) ?? WAIT;
+    return earlyPromotion(watch, version, { judged: namesOf(this.#judged), observed }) ?? WAIT;
   }
 
   /** A dependency that is down and that the release does not change, once no other change can still correct it. */

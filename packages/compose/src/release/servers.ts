@@ -7,7 +7,7 @@ import type { Memory, ObservedJob } from "./model.js";
 import { failedReleaseOf } from "./releases.js";
 import { type Correction, correctionOf, isDue } from "./resumption.js";
 import { provenGroups, revertOf } from "./revert.js";
-import { isRevertedFor, judgeVersion } from "./rollout.js";
+import { isObserved, isRevertedFor, judgeVersion } from "./rollout.js";
 import { Watch } from "./watch.js";
 
 export { canEndInPart, groupsLeftOut } from "./partial-end.js";
@@ -52,6 +52,12 @@ export function reasonToFail(main: ObservedJob, memory: WatchMemory): string | u
   const hasFailed = judgeVersion(watch, watch.version) === "failed";
   const hasCommandHadTime = watch.lastedMs("failed", hasFailed) >= COMMAND_LEAD_MS;
   return hasCommandHadTime && revertOf(watch, watch.version) ? watch.own.failure?.reason : undefined;
+}
+
+/** Whether the healthy canaries of the current version, which is a release, may take the place of the old copies. */
+export function mayPromote(main: ObservedJob, memory: WatchMemory): boolean {
+  const watch = new ServerWatch(main, memory);
+  return !isObserved(watch, watch.version);
 }
 
 function reasonToCorrect(main: ObservedJob, memory: WatchMemory): string | undefined {

@@ -2,7 +2,6 @@ import { expect, test } from "@jest/globals";
 
 import { planRollback, rehearse } from "../../src/index.js";
 import { revertedGroups } from "../../src/release/history.js";
-import { judgeVersion } from "../../src/release/rollout.js";
 import { Situation } from "../../src/release/situation.js";
 import { clusterWith, wantedOf } from "./projects.js";
 
@@ -70,21 +69,7 @@ test("a revert needs room for only one", () => {
 
 test("a rollback to a revert starts two again", () => {
   const observed = clusterWith([[web(2)], [web(1)]]);
-  observed.jobs.get("shop").versions[1].TaskGroups[0].Update.Canary = 1;
+  for (const { TaskGroups } of observed.jobs.get("shop").versions) TaskGroups[0].Update.Canary = 1;
   const { wanted } = planRollback({ project: "shop", keeps: [], allowsOldImage: false }, observed);
   expect(wanted.translation.main.job.TaskGroups[0].Update.Canary).toBe(2);
-});
-
-test("copies that have started together are judged for 15 seconds after they have become healthy", () => {
-  const observed = clusterWith([[web(2)], [web(1)]], { isStable: false });
-  const { versions, allocations } = observed.jobs.get("shop");
-  Object.assign(versions[0], { ComposeRelease: { Released: ["web"] } });
-  allocations.push(...["a", "b"].map((ID) => ({ ...allocations[0], ID, CreateIndex: 101 })));
-  allocations.shift();
-  const own = { released: ["web"] };
-  const verdictAt = (watchedMs: number) =>
-    judgeVersion(new Situation(wantedOf([web(2)]), observed, { watchedMs, own }, {}), versions[0]);
-  expect(verdictAt(0)).toEqual({ kind: "wait" });
-  versions[0].Stable = true;
-  expect([verdictAt(14_000), verdictAt(15_000)]).toEqual([{ kind: "wait" }, "healthy"]);
 });

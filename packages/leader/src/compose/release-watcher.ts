@@ -1,10 +1,11 @@
-import { canEndInPart, groupsLeftOut, reasonToFail, type WatchMemory } from "@steppe/compose/servers";
+import { canEndInPart, groupsLeftOut, mayPromote, reasonToFail, type WatchMemory } from "@steppe/compose/servers";
 import { timestampNs } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
 import { type Deployment, DeploymentStatus, DeploymentStatusDescription, PROJECT_META } from "@steppe/structs";
 
 import { failDeployment } from "../deployments/deployment-failure.js";
-import { deploymentEvaluation } from "../deployments/deployment-progress.js";
+import { deploymentEvaluation, readyToAutoPromote } from "../deployments/deployment-progress.js";
+import { isPromotedAsRelease, promoteDeployment } from "../deployments/deployment-promotion.js";
 import { composeReleaseOf } from "../deployments/deployment-rollback.js";
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
@@ -14,8 +15,8 @@ const POLL_MS = 1000;
 
 /**
  * Judges the releases of Compose projects, and their reverts, by the rules of `job run`, which may have been killed or
- * detached. It fails the deployment of a broken one, minutes before its deadline would, and ends that of one that is
- * healthy in part. A key is the ID of a running deployment.
+ * detached. It promotes a release's canaries after their observation. It fails the deployment of a broken one, minutes
+ * before its deadline would, and ends that of one that is healthy in part. A key is the ID of a running deployment.
  */
 export class ReleaseWatcher implements Reconciler {
   readonly name = "compose-releases";
@@ -60,8 +61,11 @@ export class ReleaseWatcher implements Reconciler {
     // Nodes that cannot reach the servers cannot report their progress.
     if (this.heartbeats.suspectsPartition()) return;
     this.#memories.set(id, own);
-    const reason = reasonToFail(release, { watchedMs: clock.monotonicMs(), own });
+    const memory = { watchedMs: clock.monotonicMs(), own };
+    const reason = reasonToFail(release, memory);
     if (reason !== undefined) await failDeployment(this.context, deployment, `Failed because ${reason}`);
+    else if (isPromotedAsRelease(state, deployment) && mayPromote(release, memory))
+      if (readyToAutoPromote(state, deployment)) await promoteDeployment(this.context, deployment);
   }
 
   async #endWithout(deployment: Deployment, groups: readonly string[]): Promise<void> {

@@ -1,5 +1,5 @@
 import { DISK_WAIT_MS } from "@steppe/scheduler";
-import { MonotonicDeadline, NS_PER_MS, timestampNs } from "@steppe/shared";
+import { MonotonicDeadline, NS_PER_MS } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
 import {
   type Deployment,
@@ -26,6 +26,7 @@ import {
   progressDeadlineMs,
   readyToAutoPromote,
 } from "./deployment-progress.js";
+import { isPromotedAsRelease, promoteDeployment } from "./deployment-promotion.js";
 
 /** Health reports within this window share one evaluation per deployment. */
 const COALESCE_MS = 100;
@@ -162,7 +163,7 @@ export class DeploymentWatcher implements Reconciler {
       if (!deployment) continue;
       if (this.#overdueGroups(deployment).length > 0) run.enqueue(id, 0);
       // A canary that reconnects is healthy again without a change of the deployment's row.
-      else if (readyToAutoPromote(state, deployment)) run.enqueue(id);
+      else if (this.#mayPromote(deployment)) run.enqueue(id);
     }
   }
 
@@ -185,7 +186,12 @@ export class DeploymentWatcher implements Reconciler {
     const overdue = this.#overdueGroups(deployment);
     if (overdue.length > 0)
       return failDeployment(this.#context, deployment, DeploymentStatusDescription.progressDeadline, overdue);
-    return readyToAutoPromote(state, deployment) ? this.#promote(deployment) : undefined;
+    return this.#mayPromote(deployment) ? promoteDeployment(this.#context, deployment) : undefined;
+  }
+
+  #mayPromote(deployment: Deployment): boolean {
+    const { state } = this.#context;
+    return readyToAutoPromote(state, deployment) && !isPromotedAsRelease(state, deployment);
   }
 
   /** All groups that are behind, if one of them has missed its deadline. Notes which groups are on track. */
@@ -210,21 +216,6 @@ export class DeploymentWatcher implements Reconciler {
       else overdue ||= progress.deadline.hasPassed && nowMs - progress.onTrackMs >= allowedMs;
     }
     return overdue ? behind : [];
-  }
-
-  #promote(deployment: Deployment): Promise<unknown> {
-    const { clock, propose } = this.#context;
-    return propose("deploymentPromote", {
-      deploymentID: deployment.ID,
-      groups: null,
-      update: {
-        DeploymentID: deployment.ID,
-        Status: DeploymentStatus.running,
-        StatusDescription: DeploymentStatusDescription.running,
-      },
-      evaluation: deploymentEvaluation(this.#context, deployment),
-      nowNs: timestampNs(clock.nowMs()),
-    });
   }
 }
 

@@ -37,6 +37,12 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     after: "running) : {};",
   },
   {
+    name: "old copies stop as soon as the new ones are healthy",
+    file: `${RELEASE}/observation.ts`,
+    before: "return observed.length > 0;",
+    after: "return false;",
+  },
+  {
     name: "a renamed service stops before its successor serves the domain",
     file: `${RELEASE}/next-step.ts`,
     before: "    handOverDomains,\n",

@@ -9,7 +9,8 @@ export const SCHEDULE = `${PROJECT}-report-schedule`;
 export const ROLES = ["db", "migrate", "web", "worker", "added"] as const;
 export type Role = (typeof ROLES)[number];
 export const BUGS = ["crash", "unhealthy", "no-image", "no-room"] as const;
-export type Bug = (typeof BUGS)[number];
+/** `late-crash` comes a moment after the copy has become healthy. */
+export type Bug = (typeof BUGS)[number] | "late-crash";
 
 export interface Service {
   readonly name: string;

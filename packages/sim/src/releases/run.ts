@@ -114,10 +114,17 @@ class Team {
     }
   }
 
-  async #release(
-    { change, failure, interruption, hasSchedule, rollback, breaksWeb, changesPassword }: ScriptedRelease,
-    number: number,
-  ): Promise<void> {
+  /** The bug that the release gets. */
+  #failureOf({ change, failure, interruption, crashesLate }: ScriptedRelease): ScriptedRelease["failure"] {
+    const keepsWeb = !["renamed web", "moved domain"].includes(change) && interruption?.kind !== "node down";
+    const hasOldCopies = keepsWeb && this.#promises.differences().length === 0;
+    const isLate = crashesLate && hasOldCopies && failure?.role === "web" && failure.bug === "crash";
+    return isLate ? { role: "web", bug: "late-crash" } : failure;
+  }
+
+  async #release(release: ScriptedRelease, number: number): Promise<void> {
+    const { change, interruption, hasSchedule, rollback, breaksWeb, changesPassword } = release;
+    const failure = this.#failureOf(release);
     const { site } = this;
     const promises = this.#promises;
     const isRefused = REFUSED_CHANGES.includes(change);

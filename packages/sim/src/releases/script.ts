@@ -27,6 +27,8 @@ export interface ScriptedRelease {
    * or only in copies that start from then on. The change has to bring a new image.
    */
   readonly breaksWeb?: "at once" | "at its next start" | undefined;
+  /** A crash of the web service comes after its health, if the manual promises that old copies still serve then. */
+  readonly crashesLate?: boolean;
   /** The team has given the database a new password, and the file has it. Copies that run keep their connections. */
   readonly changesPassword?: boolean;
   /** The file has a schedule, whose image is new in each release. */
@@ -63,6 +65,7 @@ export function releaseScriptOf(seed: number): ReleaseScript {
   const daily = new World(seed).randomFor("rollbacks");
   const hasSchedules = chance(daily, 0.5);
   const passwords = new World(seed).randomFor("passwords");
+  const crashes = new World(seed).randomFor("late crashes");
   const draw = (number: number): ScriptedRelease => {
     const change = number === 0 ? undefined : pick(random, Object.keys(CHANGES) as ChangeName[]);
     const failure = { role: oneOf(random, ...ROLES), bug: oneOf(random, "crash", ...BUGS) };
@@ -73,6 +76,7 @@ export function releaseScriptOf(seed: number): ReleaseScript {
       change: change ?? "nothing",
       failure: chance(random, number === 0 ? 0.4 : 0.7) ? failure : undefined,
       interruption: chance(random, 0.5) ? interruption : undefined,
+      crashesLate: chance(crashes, 0.7),
       changesPassword: number > 0 && chance(passwords, 0.25),
       hasSchedule: hasSchedules && chance(daily, 0.7),
       rollback: chance(daily, 0.8) ? rollback : undefined,

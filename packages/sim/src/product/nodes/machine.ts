@@ -12,7 +12,8 @@ import { SimulatedEngine } from "./engine.js";
 import { AMPLE_MEMORY_MB, type NodeSettings } from "./node-row.js";
 import { SimulatedWatchdog } from "./watchdog.js";
 
-const CRASH_AFTER_MS = 400;
+/** By bug. A Compose service with the late one has been healthy for a second or two. */
+const CRASH_AFTER_MS: Readonly<Record<string, number>> = { crash: 400, "late-crash": 4800 };
 const SIGKILL = 9;
 
 /** Probes are not simulated, so a machine sends calls only to its own lost copies. */
@@ -176,7 +177,8 @@ export class Machine implements Kernel {
     if (application.task === MAIN_TASK) this.disks.set(task.allocationId, task.allocationId);
     this.#boot?.after(application.milliseconds("WARM_UP_MS"), () => (application.isWarm = true));
     const runMs = application.milliseconds("RUN_MS");
-    if (application.env["BUG"] === "crash") this.#boot?.after(CRASH_AFTER_MS, () => this.crash(application));
+    const crashMs = CRASH_AFTER_MS[application.env["BUG"] ?? ""];
+    if (crashMs !== undefined) this.#boot?.after(crashMs, () => this.crash(application));
     else if (runMs > 0) this.#boot?.after(runMs, () => this.#finish(application));
     return application;
   }
