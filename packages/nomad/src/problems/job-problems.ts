@@ -39,6 +39,7 @@ import { ownDeployments } from "../handlers/jobs/job-reads.js";
 import { healthIn, problemFacts } from "../handlers/jobs/job-statuses.js";
 import { finding, shellWord } from "../finding.js";
 import { absentRunOf } from "./absent-runs.js";
+import { crowdedGroups, relievingMove } from "./crowded-groups.js";
 import { hasRecoveredSince } from "./excused-crashes.js";
 
 /** As long as a deployment waits for progress by default. */
@@ -54,6 +55,7 @@ const FULL_PASS_MS = 10 * 60_000;
 const DATABASE_SUFFIX = "/database";
 const REVERT_SUFFIX = "/revert";
 const SCHEDULES_SUFFIX = "/schedules";
+const SPREAD_SUFFIX = "/spread";
 /** As long as a crash. Running the file without its bad change makes no version, so only time ends the problem. */
 const REVERT_LISTED_MS = 10 * 60_000;
 
@@ -112,11 +114,11 @@ export class JobProblems {
     for (const key of yield* this.#outdated(view, monotonicMs)) {
       const job = view.get("jobs", key);
       const health = job?.ParentID === "" && !job.Stop ? healthIn(view, job, nowMs) : undefined;
-      const verdict = job && health && examine(view, job, health, nowMs);
+      const verdict = job && health && (examine(view, job, health, nowMs) ?? (yield* examineSpread(view, job)));
       const isUnwell = health !== undefined && !WELL.includes(health.State);
       const isUnsettled =
         verdict === "unsettled" ||
-        [REVERT_SUFFIX, SCHEDULES_SUFFIX].some((suffix) => verdict?.ID.endsWith(suffix)) ||
+        [REVERT_SUFFIX, SCHEDULES_SUFFIX, SPREAD_SUFFIX].some((suffix) => verdict?.ID.endsWith(suffix)) ||
         (isUnwell && verdict?.ID.endsWith(DATABASE_SUFFIX));
       const canAge = isUnsettled || health?.ValidUntil !== undefined || Boolean(job?.Periodic);
       if (verdict) this.#verdicts.set(key, { verdict, untilMs: canAge ? monotonicMs + UNSETTLED_MS : Infinity });
@@ -293,6 +295,19 @@ function examineSchedules(view: ReadView, job: Job, nowMs: number): Verdict {
   const found = jobFinding(job, cause, `${behind.join(", ")}: unless the release's command still runs, run it again`);
   const Command = `steppe compose releases${namespaceFlag(job.Namespace)} -p ${shellWord(job.ID)}`;
   return { ...found, ID: `${found.ID}${SCHEDULES_SUFFIX}`, Command };
+}
+
+/** A change of another node can begin or end this problem, so the job stays unsettled. */
+function* examineSpread(view: ReadView, job: Job): Generator<void, Verdict> {
+  const groups = crowdedGroups(view, job);
+  if (groups.length === 0) return undefined;
+  const move = yield* relievingMove(view, job, groups);
+  if (!move) return "unsettled";
+  const group = view.get("allocations", move.AllocID)?.TaskGroup;
+  const Summary = `has all copies of ${group} on ${move.FromNodeName}, so it stops if that machine fails`;
+  const found = jobFinding(job, { Summary }, "");
+  const Command = `steppe job rebalance${namespaceFlag(job.Namespace)} ${shellWord(job.ID)}`;
+  return { ...found, ID: `${found.ID}${SPREAD_SUFFIX}`, Command };
 }
 
 function databaseFinding(view: ReadView, job: Job): Finding | undefined {
