@@ -28,6 +28,16 @@ services:
     deploy: { update_config: { monitor: "\${MONITOR}" } }
 `;
 
+const SITE = `name: site
+services:
+  site:
+    image: busybox:1
+    init: true
+    command: \${COMMAND}
+    healthcheck: { test: "true", interval: 1s }
+    deploy: { replicas: 2 }
+`;
+
 const gated = (name: string) => `name: ${name}
 x-app: &app
   image: busybox:1
@@ -42,7 +52,7 @@ services:
     healthcheck: { test: "test $$RELEASE = 1 -o -e /open", interval: 1s, start_period: 5m }
 `;
 
-unlessMissing(missingForDockerMachine).describe("a service with a short monitor and no check", () => {
+unlessMissing(missingForDockerMachine).describe("a service whose new version crashes", () => {
   const machine = new DockerMachine();
   beforeAll(() => machine.start());
   afterAll(() => machine.stop());
@@ -58,6 +68,20 @@ unlessMissing(missingForDockerMachine).describe("a service with a short monitor 
     expect(output).toContain("the version before it runs");
     expect(machine.containers("web")).toEqual(expect.arrayContaining(before));
   });
+
+  test("keeps its old copies if that happens just after it is healthy, with no setting and no command", async () => {
+    writeFileSync(machine.path("compose.yaml"), SITE);
+    expect(await machine.steppe("compose up", { COMMAND: "sleep 3600" })).toMatchObject({ code: 0 });
+    const before = machine.containers("site");
+    expect(before).toHaveLength(2);
+    const COMMAND = "sh -c 'sleep 14; exit 1'";
+    expect(await machine.steppe("job run -detach compose.yaml", { COMMAND })).toMatchObject({ code: 0 });
+    const output = async (words: string) => (await machine.steppe(words, { COMMAND })).output;
+    await until(async () => /revert of 1/.test(await output("compose releases")), "the revert");
+    const { TaskGroups } = JSON.parse(await output("job deployments -json site")).find((one) => one.JobVersion === 1);
+    expect(TaskGroups.site).toMatchObject({ HealthyAllocs: 2, Promoted: false });
+    expect(machine.containers("site")).toEqual(expect.arrayContaining(before));
+  }, 240_000);
 
   test("is reverted if it crashes after each time that it was healthy, while another service starts", async () => {
     writeFileSync(machine.path("compose.yaml"), LATE);

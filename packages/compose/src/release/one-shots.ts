@@ -22,7 +22,7 @@ import { type OneShot, wholeOf } from "../translation/translate.js";
 import { eventsOf, lastExitOf, statesOf } from "./copies.js";
 import type { JobToRegister, Step } from "./model.js";
 import type { Situation, Stage } from "./situation.js";
-import { obstacleOf, PLACEMENT_PATIENCE_MS, WAIT } from "./watch.js";
+import { CORRECTION_ADVICE, obstacleOf, PLACEMENT_PATIENCE_MS, WAIT } from "./watch.js";
 
 /** The key in `meta` that makes a new version of a job that has failed. */
 const ATTEMPT_META = "compose_attempt";
@@ -229,8 +229,7 @@ function followRun(
     const failed = allocations.find((each) => !hasSucceeded(each));
     if (failed) situation.show("output", failed);
     const outcome = isBeforeRelease ? ", so what waits for it was not released" : "";
-    const advice = "Correct the file or the cause, and run the same command again";
-    return situation.end(1, `${service} has failed or was stopped${outcome}. ${advice}`);
+    return situation.end(1, `${service} has failed or was stopped${outcome}. ${CORRECTION_ADVICE}`);
   }
   const mayLeave = !mustComplete && !situation.wanted.options.waits;
   if (situation.lastedMs("running", allocations.some(isRunning)) > UNAWAITED_PATIENCE_MS && mayLeave)

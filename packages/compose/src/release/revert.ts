@@ -9,7 +9,7 @@ import { lastWorking, revertedGroups, versionsUpTo } from "./history.js";
 import type { ObservedJob, Step } from "./model.js";
 import { followsFailure, takesFrom } from "./releases.js";
 import { type Correction, correctionOf, isDue } from "./resumption.js";
-import { obstacleOf, REVERT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
+import { CORRECTION_ADVICE, obstacleOf, REVERT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
 
 const awayCopyOf = ({ allocations }: ObservedJob): AllocListStub | undefined =>
   allocations.find((each) => each.ClientStatus === "unknown" && each.DesiredStatus === "run");
@@ -17,7 +17,7 @@ const awayCopyOf = ({ allocations }: ObservedJob): AllocListStub | undefined =>
 function adviceOf({ release, main, own }: Watch): string {
   const node = own.failure?.absentNode ?? (own.failure?.code === 2 ? awayCopyOf(main)?.NodeName : undefined);
   if (node) return `Run the same command again when the node ${node} is back`;
-  return release.IsRollback ? "Choose another release, or run a corrected file" : "Correct the file, and run it again";
+  return release.IsRollback ? "Choose another release, or run a corrected file" : CORRECTION_ADVICE;
 }
 
 type Registration = (groups: readonly TaskGroup[]) => Step;

@@ -52,7 +52,7 @@ import { OBSERVATION_MS, observeCanaries } from "./observation.js";
 import { mayEndInPart } from "./partial-end.js";
 import { earlyPromotion } from "./promotion.js";
 import { keepsRelapsing, trackRelapses } from "./relapses.js";
-import { obstacleOf, PLACEMENT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
+import { CORRECTION_ADVICE, obstacleOf, PLACEMENT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
 
 const CRASHES_MAX = 3;
 const SLOW_STOP_MS = 5000;
@@ -437,7 +437,7 @@ class Rollout {
     const state = stopOf(allocation) ? "has failed" : "keeps trying";
     const hasEarlier = version.Stable && !stopOf(allocation) && this.#hasWorkedBefore(name);
     const back = hasEarlier ? ", or go back with `steppe compose rollback`" : "";
-    return watch.end(1, `Job "${version.ID}" ${state}. Correct the file, and run it again${back}`);
+    return watch.end(1, `Job "${version.ID}" ${state}. ${CORRECTION_ADVICE}${back}`);
   }
 
   #fail(code: number, reason: string, absentNode?: string): Verdict {

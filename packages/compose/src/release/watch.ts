@@ -8,6 +8,8 @@ export const WAIT: Step = { kind: "wait" };
 /** An old copy may hold a port or a volume until it has stopped. After this time, a lack of room will last. */
 export const PLACEMENT_PATIENCE_MS = 45_000;
 export const REVERT_PATIENCE_MS = 120_000;
+/** The cause may be outside the file, as with a registry that does not respond. */
+export const CORRECTION_ADVICE = "Correct the file or the cause, and run the same command again";
 
 /** One look at the main job, with the notes and the memory that it produces. The command and the servers take it. */
 export abstract class Watch {
