@@ -60,7 +60,7 @@ export {
   proxiesOf,
   type RouteInstance,
 } from "./https/routes.js";
-export { servingInstances } from "./services/serving-instances.js";
+export { rankIndex, servingInstances } from "./services/serving-instances.js";
 export { heartbeatIntervalMs } from "./nodes/heartbeat-times.js";
 export type { MachineProbe } from "./nodes/heartbeats.js";
 export { jobKeptMs, jobThresholds } from "./cluster/garbage.js";

@@ -86,8 +86,8 @@ export function isRevertedFor(watch: Watch, version: Job, groups: readonly strin
   return groups.some((name) => rollout.isRevertedFor(name));
 }
 
-/** Whether the version's canaries must not be promoted yet, even if all are healthy. */
-export const isObserved = (watch: Watch, version: Job): boolean => new Rollout(watch, version).observe().length > 0;
+/** See `observeCanaries`. */
+export const isObserved = (watch: Watch, version: Job): boolean => new Rollout(watch, version).observe();
 
 class Rollout {
   /** The groups that the stage releases, and that differ from the last stable version or the one before. */
@@ -150,9 +150,8 @@ class Rollout {
     return version.Stable ? this.#isLateFailure(name) : this.#isReplacement(name);
   }
 
-  /** The groups whose healthy canaries are still observed. */
-  observe(): string[] {
-    return namesOf(this.#judged.filter((group) => observeCanaries(this.watch, this.version, group)));
+  observe(): boolean {
+    return observeCanaries(this.watch, this.version, this.#judged);
   }
 
   /** A deployment counts each copy's first health, so it can succeed while this run still waits for a service. */
@@ -286,8 +285,8 @@ class Rollout {
     const fault = this.#findFault();
     // While a service has no node, others may crash only because they miss it.
     if (fault && !isBlocked) return this.#giveUp(fault);
-    const observed = this.observe();
-    if (observed.length > 0) watch.own.hasObservedCanaries = true;
+    const isObserving = this.observe();
+    if (isObserving) watch.own.hasObservedCanaries = true;
     const patienceMs = PLACEMENT_PATIENCE_MS + (watch.own.hasObservedCanaries ? OBSERVATION_MS : 0);
     if (watch.lastedMs("blocked", isBlocked) > patienceMs) {
       if (!this.#isDeploying && version.Stable) return "waitsForNode";
@@ -315,7 +314,7 @@ class Rollout {
     }
     if (watch.lastedMs("no deadline", !this.#isDeploying) > PATIENCE_MAX_MS)
       return watch.end(1, `Job "${version.ID}" is not healthy. ${why}`);
-    return earlyPromotion(watch, version, { judged: namesOf(this.#judged), observed }) ?? WAIT;
+    return isObserving ? WAIT : (earlyPromotion(watch, version, namesOf(this.#judged)) ?? WAIT);
   }
 
   /** A dependency that is down and that the release does not change, once no other change can still correct it. */
@@ -409,6 +408,7 @@ class Rollout {
     if (!isOverdue) return undefined;
     const cause = engineWaitOf(allocation) ?? databaseWaitOf(allocation) ?? this.#absenceText(name);
     if (cause === undefined && now.restarts > seen.restarts) return crashText(allocation);
+    if (cause === undefined && allocation.DeploymentStatus?.Healthy) return "was healthy, and fails its check since";
     return `does not become healthy. ${cause ?? "If it needs longer, raise `start_period` of its `healthcheck`"}`;
   }
 

@@ -54,10 +54,10 @@ export function reasonToFail(main: ObservedJob, memory: WatchMemory): string | u
   return hasCommandHadTime && revertOf(watch, watch.version) ? watch.own.failure?.reason : undefined;
 }
 
-/** Whether the healthy canaries of the current version, which is a release, may take the place of the old copies. */
-export function mayPromote(main: ObservedJob, memory: WatchMemory): boolean {
+/** Whether the canaries of the current version, which is a release, are to get requests before their promotion. */
+export function observesCanaries(main: ObservedJob, memory: WatchMemory): boolean {
   const watch = new ServerWatch(main, memory);
-  return !isObserved(watch, watch.version);
+  return isObserved(watch, watch.version);
 }
 
 function reasonToCorrect(main: ObservedJob, memory: WatchMemory): string | undefined {

@@ -1,7 +1,7 @@
 import { expect, test } from "@jest/globals";
 
 import { judgeVersion } from "../../src/release/rollout.js";
-import { mayPromote } from "../../src/release/servers.js";
+import { observesCanaries } from "../../src/release/servers.js";
 import { Situation } from "../../src/release/situation.js";
 import { clusterWith, wantedOf } from "./projects.js";
 
@@ -29,7 +29,7 @@ function startRelease(more = "") {
     main,
     old: old.TaskStates.web,
     canary: canary.TaskStates.web,
-    promotesAt: (...seconds: number[]) => seconds.map((at) => mayPromote(main, { watchedMs: at * 1000, own })),
+    promotesAt: (...seconds: number[]) => seconds.map((at) => !observesCanaries(main, { watchedMs: at * 1000, own })),
     commandAt(seconds: number) {
       const situation = new Situation(wantedOf(file(2, more)), observed, { watchedMs: seconds * 1000, own }, {});
       const verdict = judgeVersion(situation, version);
@@ -42,19 +42,27 @@ test.each([
   ["", 15],
   ["deploy: { update_config: { monitor: 60s } }", 15],
   ["deploy: { update_config: { monitor: 1s } }", 3],
-])("with %j the old copy serves for %d seconds beside a healthy new one", (more, seconds) => {
+])("with %j the old copy stays for %d seconds beside a healthy new one", (more, seconds) => {
   const { promotesAt, commandAt } = startRelease(more);
-  expect(commandAt(0).text).toContain(`healthy for ${seconds} s`);
+  expect(commandAt(0).text).toContain(`stays for ${seconds} s`);
   expect(promotesAt(seconds - 0.1, seconds)).toEqual([false, true]);
 });
 
-test("after a crash it serves until the new one has been healthy for 30 seconds, however long that one starts", () => {
+test("after a crash it stays until the new one has been healthy for 30 seconds, however long that one starts", () => {
   const { promotesAt, canary } = startRelease();
   promotesAt(0);
   Object.assign(canary, CRASHED, { Health: "starting" });
   promotesAt(5);
   canary.Health = "healthy";
   expect(promotesAt(60, 89, 90)).toEqual([false, false, true]);
+});
+
+test("the time begins when the canaries of all services are healthy, because none gets requests before", () => {
+  const { promotesAt, main } = startRelease();
+  main.deployments[0].TaskGroups.worker.DesiredCanaries = 1;
+  promotesAt(0);
+  main.allocations.at(-1).DeploymentStatus = VERDICT;
+  expect(promotesAt(40, 54, 55)).toEqual([false, false, true]);
 });
 
 test("a check that fails now and then does not begin the time again", () => {
@@ -64,6 +72,14 @@ test("a check that fails now and then does not begin the time again", () => {
   promotesAt(10);
   canary.Health = "healthy";
   expect(promotesAt(15)).toEqual([true]);
+});
+
+test("a new copy that hangs after it was healthy is not blamed on a slow start", () => {
+  const { commandAt, canary, main } = startRelease();
+  Object.assign(canary, { Health: "unhealthy", StartedAt: "2026-01-01T00:00:00Z" });
+  main.allocations.at(-1).TaskStates.worker.StartedAt = canary.StartedAt;
+  commandAt(0);
+  expect(commandAt(600)).toEqual({ step: "failed", text: expect.stringContaining("web was healthy, and fails") });
 });
 
 test("an old copy that fails is not kept", () => {

@@ -1,4 +1,4 @@
-import { canEndInPart, groupsLeftOut, mayPromote, reasonToFail, type WatchMemory } from "@steppe/compose/servers";
+import { canEndInPart, groupsLeftOut, observesCanaries, reasonToFail, type WatchMemory } from "@steppe/compose/servers";
 import { timestampNs } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
 import { type Deployment, DeploymentStatus, DeploymentStatusDescription, PROJECT_META } from "@steppe/structs";
@@ -63,9 +63,19 @@ export class ReleaseWatcher implements Reconciler {
     this.#memories.set(id, own);
     const memory = { watchedMs: clock.monotonicMs(), own };
     const reason = reasonToFail(release, memory);
-    if (reason !== undefined) await failDeployment(this.context, deployment, `Failed because ${reason}`);
-    else if (isPromotedAsRelease(state, deployment) && mayPromote(release, memory))
-      if (readyToAutoPromote(state, deployment)) await promoteDeployment(this.context, deployment);
+    if (reason !== undefined) return void (await failDeployment(this.context, deployment, `Failed because ${reason}`));
+    if (!isPromotedAsRelease(state, deployment)) return;
+    if (observesCanaries(release, memory)) await this.#giveRequestsToCanaries(deployment);
+    else if (readyToAutoPromote(state, deployment)) await promoteDeployment(this.context, deployment);
+  }
+
+  async #giveRequestsToCanaries(deployment: Deployment): Promise<void> {
+    const StatusDescription = DeploymentStatusDescription.runningObserved;
+    if (deployment.StatusDescription === StatusDescription) return;
+    await this.context.propose("deploymentStatusUpdate", {
+      update: { DeploymentID: deployment.ID, Status: DeploymentStatus.running, StatusDescription },
+      nowNs: timestampNs(this.context.clock.nowMs()),
+    });
   }
 
   async #endWithout(deployment: Deployment, groups: readonly string[]): Promise<void> {

@@ -26,6 +26,8 @@ export class ReleasePromises {
   launch: Application | undefined;
   /** The versions of the web service whose new copies fail their checks. */
   readonly #brokenWeb = new Set<string | undefined>();
+  /** The allocations that crash just after they are healthy. */
+  readonly #crashingLate = new Set<string>();
   readonly #awaitedLaunches = new Map<string, (application: Application) => void>();
 
   constructor(private readonly siteOf: () => Site) {}
@@ -55,6 +57,7 @@ export class ReleasePromises {
     if (bug === "no-image") throw Object.assign(new Error("Failed to pull"), { recoverable: true });
     story.tell(`    ${group} starts on ${nodeName} (version ${release}${bug && `, ${bug}`})`);
     if (env["ROLE"] === "web" && this.#brokenWeb.has(release)) application.isSick = true;
+    if (bug === "late-crash") this.#crashingLate.add(application.allocationId);
     if (group === "report") this.launch = application;
     const twin = env["ROLE"] === "migrate" ? processes.find((other) => other.group === group) : undefined;
     if (twin) story.broken("a migration or a launch never runs twice at once", `${group} runs on ${twin.nodeName} too`);
@@ -123,7 +126,11 @@ export class ReleasePromises {
   get isDomainServed(): boolean {
     const { view, processes } = this.siteOf();
     const routed = instancesOf(view, DOMAIN, "default").map(({ AllocID }) => AllocID);
-    return processes.some((each) => isSound(each) && routed.includes(each.allocationId));
+    // The requests return to the old copies when the servers learn of the crash.
+    const isTried = routed.some((id) => this.#crashingLate.has(id));
+    return processes.some(
+      (each) => isSound(each) && (isTried ? each.env["ROLE"] === "web" : routed.includes(each.allocationId)),
+    );
   }
 
   /** The file's services that serve now. */

@@ -111,6 +111,8 @@ export const DeploymentStatusDescription = {
   running: "Deployment is running",
   runningNeedsPromotion: "Deployment is running but requires manual promotion",
   runningAutoPromotion: "Deployment is running pending automatic promotion",
+  /** Only this description records that the canaries of a Compose release get requests. */
+  runningObserved: "Deployment is running, and its canaries get requests before their automatic promotion",
   paused: "Deployment is paused",
   successful: "Deployment completed successfully",
   stoppedJob: "Cancelled because job is stopped",

@@ -1,6 +1,13 @@
 // What the node agents read for the proxies of the ingress.
 import { httpsSecretOf, ingressKeysOf } from "@steppe/access";
-import { instancesOf, lostInstancesOf, namedRoutes, type RouteInstance, usableCertificate } from "@steppe/leader";
+import {
+  instancesOf,
+  lostInstancesOf,
+  namedRoutes,
+  rankIndex,
+  type RouteInstance,
+  usableCertificate,
+} from "@steppe/leader";
 import type { ParsedRequest } from "@steppe/pipeline";
 import { groupBy } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
@@ -42,7 +49,7 @@ export const proxyHandlers = {
     const registered = [...new Set(view.scanIndex("serviceRegistrations", "byDomain"))];
     let latest = latestRoutes.get(state);
     for (const { AllocID } of [...registered, ...lostOf(latest?.routes ?? [])])
-      index = Math.max(index, view.get("allocations", AllocID)?.ModifyIndex ?? 0);
+      index = Math.max(index, rankIndex(view, AllocID));
     if (latest?.index !== index) latestRoutes.set(state, (latest = { routes: routesOf(view), index }));
     const silent = registered.filter(({ NodeID }) => isUnresponsiveNode(view.get("nodes", NodeID) ?? node));
     const data: IngressRoutes = {

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 
 import { compileFilter, filterRowSchemas } from "@steppe/api";
-import { servingInstances } from "@steppe/leader";
+import { rankIndex, servingInstances } from "@steppe/leader";
 import { jobKey, type ReadView, serviceKey } from "@steppe/state";
 import {
   decode,
@@ -48,7 +48,8 @@ export const serviceHandlers = {
     const wanted = instancesOf(view, namespace, params.name).filter((row) => matches?.matches(row) ?? true);
     const health = query.get("health") ?? "";
     const rows = selectByHealth(view, wanted, health);
-    const allocIndex = (id: string): number => (health === "passing" ? view.rowIndex("allocations", id) : 0);
+    const allocIndex = (id: string): number =>
+      health === "passing" ? Math.max(view.rowIndex("allocations", id), rankIndex(view, id)) : 0;
     const index = wanted.reduce(
       (highest, { NodeID, AllocID }) =>
         Math.max(highest, view.get("nodes", NodeID)?.ModifyIndex ?? 0, allocIndex(AllocID)),
