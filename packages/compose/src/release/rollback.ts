@@ -157,7 +157,12 @@ function chooseTarget(history: History, current: Job, number: number | undefined
     return release?.version ?? `there is no release ${number}`;
   }
   const [last] = releases;
-  if (last?.version !== current) return "the last release has ended before it replaced all services";
+  if (last?.version !== current) {
+    const interruptedTo = rollbackTargetOf(current.ComposeRelease);
+    return interruptedTo === undefined
+      ? "the last release has ended before it replaced all services"
+      : chooseTarget(history, current, interruptedTo);
+  }
   if (last.revertOf !== undefined) return `release ${last.revertOf} has failed, and was reverted already`;
   if (releaseOf(versions, current)?.IsRollback) return current;
   const previous = releases.find(

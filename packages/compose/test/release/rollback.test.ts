@@ -100,6 +100,15 @@ test.each([
   expect(await cluster.rollBack()).toMatch(outcome);
 });
 
+test("repeating a rollback that has ended while it moved a domain back finishes it", async () => {
+  const DOMAIN = 'x-https: "shop.example.com:80"';
+  const cluster = await Cluster.after([web(1, DOMAIN)], [web(2), web(2, DOMAIN, "api")]);
+  await cluster.rollBack();
+  cluster.versions.shift();
+  expect(cluster.versions[0].ComposeRelease).toMatchObject({ IsPartial: true, IsRollback: true });
+  expect(await cluster.rollBack()).toBe("web=app:1");
+});
+
 describe("a rollback", () => {
   const ASKS = `${FILES}, deploy: { update_config: { failure_action: rollback } }`;
   test.each([
