@@ -98,4 +98,5 @@ export {
   volumeMoveOf,
 } from "./backup/volume-sets.js";
 export { ImageCollector } from "./images.js";
+export { releaseRecordFor } from "./compose/release-record.js";
 export { schedulesBehind } from "./compose/unfinished-release.js";

@@ -162,6 +162,33 @@ export function scheduleRevisionsOf(
   return Object.fromEntries(ids.filter((id) => !isNewer(id)).map((id) => [id, revisionOf(id) ?? NOT_KEPT]));
 }
 
+/**
+ * The record for a new copy of `target`, which has none because it is a revert or an acceptance. Otherwise the copy
+ * would pass for a part of the last release, and a rollback would give it that release's schedules.
+ */
+export function recordForCopyOf(
+  versions: readonly Job[],
+  target: Job,
+  periodic: ReadonlyMap<string, readonly Job[]>,
+): ComposeRelease | undefined {
+  const [current] = versions;
+  const isStart = current?.Stop === true && current.Version <= target.Version + 1;
+  if (isStart || target.ComposeRelease || hasAutoRevert(target)) return undefined;
+  if (!versions.some(({ ComposeRelease }) => ComposeRelease)) return undefined;
+  const { PauseOnFailure = [], RollBackOnFailure = [] } = releaseOf(versions, target) ?? {};
+  const revisions = Object.entries(scheduleRevisionsOf(versions, target, periodic)).filter(
+    ([, one]) => one !== NOT_KEPT,
+  );
+  const lists = {
+    Released: namesOf(target.TaskGroups),
+    Leaving: [],
+    DownBefore: [],
+    PauseOnFailure,
+    RollBackOnFailure,
+  };
+  return { ...lists, ...(revisions.length > 0 && { Schedules: Object.fromEntries(revisions) }) };
+}
+
 type ScheduleRow = Pick<Job, "ID" | "Stop"> & Partial<Pick<Job, "Meta">>;
 
 /**

@@ -11,7 +11,7 @@ import { isObserved, isRevertedFor, judgeVersion } from "./rollout.js";
 import { Watch } from "./watch.js";
 
 export { canEndInPart, groupsLeftOut } from "./partial-end.js";
-export { unreleasedSchedules } from "./releases.js";
+export { recordForCopyOf, unreleasedSchedules } from "./releases.js";
 export type { ObservedJob };
 export type WatchMemory = Pick<Memory, "watchedMs" | "own">;
 

@@ -135,6 +135,29 @@ describe("a release whose command has not reached a schedule", () => {
       }),
     );
 
+  test("a user's revert to an automatic one has the schedules of that time, and not the last release's", async () => {
+    site = await ProblemCluster.start();
+    const release = (login: string, revision?: string) =>
+      site.cluster.register({
+        ID: "shop",
+        Meta: { compose_project: "shop" },
+        ComposeRelease: revision && { Released: ["web"], Schedules: { "shop-report-schedule": revision } },
+        TaskGroups: [group("web", login)],
+      });
+    await release("first", "1");
+    await schedule("1");
+    await report({ web: "healthy" });
+    await release("broken", "2");
+    await release("first");
+    await release("third", "3");
+    await schedule("3");
+    await site.cluster.ok("PUT", "/v1/job/shop/revert", { JobID: "shop", JobVersion: 2 });
+    expect(currentJob().ComposeRelease).toMatchObject({
+      Released: ["web"],
+      Schedules: { "shop-report-schedule": "1" },
+    });
+  });
+
   test.each([
     ["runs it again", "2"],
     ["chooses another version", "0"],

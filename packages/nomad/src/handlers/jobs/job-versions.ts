@@ -23,7 +23,7 @@ import { readMeta, writeMeta, writeResult } from "../response-meta.js";
 import { parentFieldsOf } from "./job-draft.js";
 import { admitInNamespace, proposeJob, requireRegistrationEnabled } from "./registration.js";
 import { submitterField } from "./submitter.js";
-import { jobEvaluation } from "@steppe/leader";
+import { jobEvaluation, releaseRecordFor } from "@steppe/leader";
 
 /** Job versions: diffs, tags, sources and reverts. */
 export const jobVersionHandlers = {
@@ -60,6 +60,7 @@ export const jobVersionHandlers = {
     const job = {
       ...revertedLocally(target, current),
       ...parentFieldsOf(current),
+      ...(!Stop && releaseRecordFor(context.state, target)),
       Stop,
       SubmitTime: nowNs(context.clock),
       VersionTag: null,
