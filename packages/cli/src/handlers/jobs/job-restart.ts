@@ -236,7 +236,7 @@ async function restartInPlace(invocation: Invocation, restart: Restart): Promise
           unfinished(`${Name} restarts when its group can spare it. Too many copies are unavailable now`, why),
         );
       case "stopping":
-        return waitingFor(`${Name} to stop`, job);
+        return waitingFor(`${Name} to stop`);
       case "starting":
         return within(healthPatienceMs(before, now, healthyWithinMs), `${Name} to be healthy`, unhealthy);
       case "failed":
