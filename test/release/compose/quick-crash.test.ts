@@ -28,13 +28,13 @@ services:
     deploy: { update_config: { monitor: "\${MONITOR}" } }
 `;
 
-const SITE = `name: site
+const site = (name: string) => `name: ${name}
 services:
-  site:
+  ${name}:
     image: busybox:1
     init: true
     command: \${COMMAND}
-    healthcheck: { test: "true", interval: 1s }
+    healthcheck: { test: "test ! -e /ill" }
     deploy: { replicas: 2 }
 `;
 
@@ -69,19 +69,28 @@ unlessMissing(missingForDockerMachine).describe("a service whose new version cra
     expect(machine.containers("web")).toEqual(expect.arrayContaining(before));
   });
 
-  test("keeps its old copies if that happens just after it is healthy, with no setting and no command", async () => {
-    writeFileSync(machine.path("compose.yaml"), SITE);
-    expect(await machine.steppe("compose up", { COMMAND: "sleep 3600" })).toMatchObject({ code: 0 });
-    const before = machine.containers("site");
-    expect(before).toHaveLength(2);
-    const COMMAND = "sh -c 'sleep 14; exit 1'";
-    expect(await machine.steppe("job run -detach compose.yaml", { COMMAND })).toMatchObject({ code: 0 });
-    const output = async (words: string) => (await machine.steppe(words, { COMMAND })).output;
-    await until(async () => /revert of 1/.test(await output("compose releases")), "the revert");
-    const { TaskGroups } = JSON.parse(await output("job deployments -json site")).find((one) => one.JobVersion === 1);
-    expect(TaskGroups.site).toMatchObject({ HealthyAllocs: 2, Promoted: false });
-    expect(machine.containers("site")).toEqual(expect.arrayContaining(before));
-  }, 240_000);
+  test.each([
+    ["crashing", "exit 1"],
+    ["failing", "touch /ill; sleep 3600"],
+  ])(
+    "keeps its old copies if it begins %s just after it is healthy, with no setting or command",
+    async (name, fault) => {
+      writeFileSync(machine.path("compose.yaml"), site(name));
+      expect(await machine.steppe("compose up", { COMMAND: "sleep 3600" })).toMatchObject({ code: 0 });
+      const before = machine.containers(name);
+      expect(before).toHaveLength(2);
+      const COMMAND = `sh -c 'sleep 10; ${fault}'`;
+      expect(await machine.steppe("job run -detach compose.yaml", { COMMAND })).toMatchObject({ code: 0 });
+      const output = async (words: string) => (await machine.steppe(words, { COMMAND })).output;
+      await until(async () => /revert of 1/.test(await output("compose releases")), "the revert");
+      const { TaskGroups } = JSON.parse(await output(`job deployments -json ${name}`)).find(
+        (one) => one.JobVersion === 1,
+      );
+      expect(TaskGroups[name]).toMatchObject({ HealthyAllocs: 2, Promoted: false });
+      expect(machine.containers(name)).toEqual(expect.arrayContaining(before));
+    },
+    300_000,
+  );
 
   test("is reverted if it crashes after each time that it was healthy, while another service starts", async () => {
     writeFileSync(machine.path("compose.yaml"), LATE);

@@ -6,6 +6,7 @@ import {
   type Allocation,
   type AllocNetworkStatus,
   connectTaskOf,
+  isCanary,
   type Node,
   type RegisteredCheck,
   type Service,
@@ -280,7 +281,7 @@ export class AllocationServices {
     const { service, sidecarOf } = defined;
     const { allocation, node, environment } = this.#options;
     const env = environment(this.#taskOf(defined));
-    const canary = allocation.DeploymentStatus?.Canary === true;
+    const canary = isCanary(allocation);
     const tags = (canary && service.CanaryTags?.length ? service.CanaryTags : service.Tags) ?? [];
     const meta = canary && service.CanaryMeta ? service.CanaryMeta : service.Meta;
     const { address, port } = this.#resolveAddress(service, service.PortLabel, service.AddressMode, env);
@@ -379,6 +380,7 @@ export class AllocationServices {
       },
       redact: this.#options.redact,
       wasPausedSince: this.#options.wasPausedSince,
+      isObserved: isCanary(allocation) && Boolean(allocation.Job.ComposeRelease),
       onLimit: () => onUnhealthy(task || undefined, check.Name),
       clock,
       random,

@@ -27,6 +27,8 @@ export interface CheckRunnerOptions {
   readonly redact?: ((output: string) => string) | undefined;
   /** A probe that fails while a backup pauses the task does not count. */
   readonly wasPausedSince?: ((monotonicMs: number) => boolean) | undefined;
+  /** The allocation is a canary of a Compose release, which the servers observe before they stop the old copy. */
+  readonly isObserved?: boolean;
   /** Called after every probe. */
   readonly onResult?: (state: CheckState, output: string) => void;
   /** Called when the check's state has changed. */
@@ -42,6 +44,8 @@ const MIN_INTERVAL_MS = 1_000;
 const MIN_TIMEOUT_MS = 1_000;
 /** Containers' checks often have an interval of 30 s, by which each start would be late. */
 const STARTING_INTERVAL_MS = 2_000;
+/** After a canary's first success. It covers the usual `min_healthy_time` and the observation of its release. */
+const OBSERVED_MS = 25_000;
 
 /** Runs one health check periodically. */
 export class CheckRunner {
@@ -55,7 +59,9 @@ export class CheckRunner {
   #atMs: number;
   #successes = 0;
   #failures = 0;
-  #hasPassed = false;
+  /** Monotonic. A success from then on ends the start, with its short interval. */
+  #startEndMs: number | undefined;
+  #hasStarted = false;
   /** Consecutive failures that count towards `check_restart`. They count from `#graceEndMs` on. */
   #unhealthy = 0;
   #graceEndMs: number;
@@ -146,8 +152,11 @@ export class CheckRunner {
     if (counts) this.record(result);
     this.#options.onResult?.(this.#state, this.#output);
     if (counts) this.#count(result?.status);
-    this.#hasPassed ||= result?.status === "passing";
-    const longestMs = check.ContainerHealthcheck && !this.#hasPassed ? STARTING_INTERVAL_MS : Infinity;
+    if (result?.status === "passing") {
+      this.#startEndMs ??= startMs + (this.#options.isObserved ? OBSERVED_MS : 0);
+      this.#hasStarted ||= startMs >= this.#startEndMs;
+    }
+    const longestMs = check.ContainerHealthcheck && !this.#hasStarted ? STARTING_INTERVAL_MS : Infinity;
     const intervalMs = Math.max(MIN_INTERVAL_MS, Math.min(check.Interval / NS_PER_MS, longestMs));
     // Jitter spreads out checks that started together.
     this.#timer = clock.after(intervalMs * (0.95 + 0.1 * random.next()), () => inBackground(this.#probe()), BACKGROUND);
