@@ -80,6 +80,11 @@ const CORRECTIONS = {
   awaitCanaries: { since: 9, commands: ["jobScale", "jobDeregister"] },
   /** A node that goes down keeps the registrations of services with a volume. The leader deletes those later. */
   keepVolumeServices: { since: 9, commands: ["nodeStatusUpdate"] },
+  /** A Compose project keeps its last two healthy releases, however many have failed since. */
+  keepProvenReleases: {
+    since: 9,
+    commands: ["jobRegister", "jobScale", "jobDeregister", "deploymentStatusUpdate", "deploymentAllocHealth"],
+  },
 } as const satisfies Record<string, CorrectionRow>;
 
 export type Correction = keyof typeof CORRECTIONS;

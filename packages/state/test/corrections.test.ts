@@ -124,3 +124,18 @@ test.each([
   }
   expect([...store.scan("jobVersions")].map(({ Version }) => Version)).toEqual(kept);
 });
+
+test.each([
+  [9, [1, 2, 6, 7, 8, 9, 10, 11]],
+  [8, [6, 7, 8, 9, 10, 11]],
+])("three healthy releases and five reverted ones at log version %i leave %j", (logVersion, kept) => {
+  const store = new TestStore();
+  for (let version = 0; version < 13; version++) {
+    const hasFailed = version >= 3 && version % 2 === 1;
+    const record = (version < 3 || hasFailed) && { ComposeRelease: { Released: ["web"] } };
+    const next = job({ Meta: { compose_project: "web" }, Priority: version + 1, ...record });
+    apply(store, encodeCommand("jobRegister", { job: next, evaluation: null }, logVersion));
+    store.run("jobStability", { namespace: "default", jobID: "web", version, stable: !hasFailed });
+  }
+  expect([...store.scan("jobVersions")].map(({ Version }) => Version)).toEqual(kept);
+});

@@ -18,7 +18,20 @@ export function supersedeVersion(txn: Txn, job: Job, keepStable: boolean, approv
   const unneeded = untagged.filter((each) => each !== stable && !approved.includes(each.Version));
   const keepsReleases = excess > 0 && job.Meta?.[PROJECT_META] !== undefined && txn.uses("keepReleases");
   const repeated = keepsReleases ? unneeded.filter((each) => isOnlyScaledOrStopped(each, versions)) : [];
-  for (const version of [...new Set([...repeated, ...unneeded])].slice(0, excess)) deleteVersion(txn, version);
+  const proven = keepsReleases && txn.uses("keepProvenReleases") ? provenReleases(versions, repeated) : [];
+  for (const version of [...new Set([...repeated, ...unneeded])].slice(0, excess))
+    if (!proven.includes(version)) deleteVersion(txn, version);
+}
+
+/**
+ * The last two releases of a project that have been healthy. Each failed correction of the second takes two versions,
+ * and must not end the way back to the first. They stay in addition, because a revert needs the newest versions.
+ */
+function provenReleases(versions: readonly Job[], repeated: readonly Job[]): Job[] {
+  const proven = versions.filter(
+    (each) => each.Stable && each.ComposeRelease && !each.ComposeRelease.IsPartial && !repeated.includes(each),
+  );
+  return proven.slice(-2);
 }
 
 /** Whether the version before serves a rollback as well. A stop is recognized by its predecessor, so that one stays. */
