@@ -22,13 +22,13 @@ export function crowdedGroups(view: ReadView, job: Job): TaskGroup[] {
   });
 }
 
-/** A move that `job rebalance` would make for one of the groups. Without one, the team can do nothing about them. */
-export function* relievingMove(
+/** The moves that `job rebalance` would make for the groups. Without one, the team can do nothing about them. */
+export function* relievingMoves(
   view: ReadView,
   job: Job,
   groups: readonly TaskGroup[],
-): Generator<void, RebalanceMove | undefined> {
+): Generator<void, RebalanceMove[]> {
   // The same state must give the same problem.
   const { Moves } = yield* planRebalance(view, [{ ...job, TaskGroups: [...groups] }], seededRandom(0));
-  return Moves[0];
+  return Moves;
 }

@@ -39,7 +39,7 @@ import { ownDeployments } from "../handlers/jobs/job-reads.js";
 import { healthIn, problemFacts } from "../handlers/jobs/job-statuses.js";
 import { finding, shellWord } from "../finding.js";
 import { absentRunOf } from "./absent-runs.js";
-import { crowdedGroups, relievingMove } from "./crowded-groups.js";
+import { crowdedGroups, relievingMoves } from "./crowded-groups.js";
 import { hasRecoveredSince } from "./excused-crashes.js";
 
 /** As long as a deployment waits for progress by default. */
@@ -301,11 +301,12 @@ function examineSchedules(view: ReadView, job: Job, nowMs: number): Verdict {
 function* examineSpread(view: ReadView, job: Job): Generator<void, Verdict> {
   const groups = crowdedGroups(view, job);
   if (groups.length === 0) return undefined;
-  const move = yield* relievingMove(view, job, groups);
-  if (!move) return "unsettled";
-  const group = view.get("allocations", move.AllocID)?.TaskGroup;
-  const Summary = `has all copies of ${group} on ${move.FromNodeName}, so it stops if that machine fails`;
-  const found = jobFinding(job, { Summary }, "");
+  const moves = yield* relievingMoves(view, job, groups);
+  const groupOf = (id: string): string | undefined => view.get("allocations", id)?.TaskGroup;
+  const [first, ...others] = new Set(moves.map((move) => `${groupOf(move.AllocID)} on ${move.FromNodeName}`));
+  if (first === undefined) return "unsettled";
+  const Summary = `has all copies of ${first}, so it stops if that machine fails`;
+  const found = jobFinding(job, { Summary }, others.length > 0 ? `Also those of ${others.join(", ")}` : "");
   const Command = `steppe job rebalance${namespaceFlag(job.Namespace)} ${shellWord(job.ID)}`;
   return { ...found, ID: `${found.ID}${SPREAD_SUFFIX}`, Command };
 }
