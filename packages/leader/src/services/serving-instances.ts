@@ -13,11 +13,9 @@ import {
 const RANKS = ["serving", "standby", "unconfirmed"] as const;
 type Rank = (typeof RANKS)[number];
 
-/** Whether the allocation is a canary of a Compose release that tries the requests of the copy with its name. */
-const isObservedCanary = (view: ReadView, alloc: Allocation | undefined): alloc is Allocation =>
-  alloc !== undefined &&
-  isCanary(alloc) &&
-  view.get("deployments", alloc.DeploymentID ?? "")?.StatusDescription === DeploymentStatusDescription.runningObserved;
+/** Whether the canary is one of a Compose release that tries the requests before its promotion. */
+const isObservedCanary = (view: ReadView, { DeploymentID = "" }: Allocation): boolean =>
+  view.get("deployments", DeploymentID)?.StatusDescription === DeploymentStatusDescription.runningObserved;
 
 /**
  * Any other canary gets no requests before its promotion. An instance whose own checks pass, while its node is silent
@@ -41,12 +39,19 @@ export function servingInstances(view: ReadView, rows: readonly ServiceRegistrat
   return best === "serving" ? withoutReplaced(view, chosen) : chosen;
 }
 
-/** Leaves out the copies that the promotion of these canaries would stop, so that a browser gets only one version. */
+/**
+ * Leaves out each copy whose successor in a Compose release serves, so that a browser gets only one version. Such a
+ * copy stands by until the promotion, and is still registered for a moment after it.
+ */
 function withoutReplaced(view: ReadView, rows: ServiceRegistration[]): ServiceRegistration[] {
   const allocs = rows.map(({ AllocID }) => view.get("allocations", AllocID));
-  const replaced = new Set(allocs.flatMap((alloc) => (isObservedCanary(view, alloc) ? alloc.Name : [])));
-  if (replaced.size === 0) return rows;
-  return rows.filter((_, at) => !replaced.has(allocs[at]?.Name ?? "") || isObservedCanary(view, allocs[at]));
+  const newest = new Map<string, number>();
+  for (const alloc of allocs)
+    if (alloc?.Job.ComposeRelease)
+      newest.set(alloc.Name, Math.max(newest.get(alloc.Name) ?? 0, alloc.Job.JobModifyIndex));
+  const isReplaced = (alloc: Allocation | undefined): boolean =>
+    alloc !== undefined && alloc.Job.JobModifyIndex < (newest.get(alloc.Name) ?? 0);
+  return rows.filter((_, at) => !isReplaced(allocs[at]));
 }
 
 /** The index of the last change that bears on an allocation's rank, apart from its node and its registration. */

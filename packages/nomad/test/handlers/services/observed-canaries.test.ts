@@ -56,6 +56,15 @@ test("healthy canaries take the requests of the copies that they replace, which 
   expect(canaries()).toEqual([]);
 });
 
+test("the old copies get no request between the promotion and their stop", async () => {
+  await release();
+  await report(canaries()[1]);
+  await cluster.pass(2);
+  cluster.loops.stop();
+  cluster.server.apply("deploymentPromote", { deploymentID: canaries()[0].DeploymentID, groups: null, nowNs: 1e18 });
+  expect([canaries(), cluster.live("web").length, await versions()]).toEqual([[], 5, "1,1,0"]);
+});
+
 test("an old copy takes its requests back while the new one is down, also under a new leader", async () => {
   await release();
   await report(canaries()[1]);
