@@ -101,6 +101,12 @@ export function hasFailed(copy: AllocListStub): boolean {
 export const hasRestartedSincePassing = (copy: AllocListStub): boolean =>
   copy.DeploymentStatus?.Healthy === true && restartAfterVerdictMs(copy) !== undefined;
 
+/** Whether a copy's check fails or hangs, without a restart since the deployment has found it healthy. */
+export const failsCheckSincePassing = (copy: AllocListStub): boolean =>
+  copy.DeploymentStatus?.Healthy === true &&
+  !hasRestartedSincePassing(copy) &&
+  statesOf(copy).some(({ Health }) => Health === PresentHealth.unhealthy || Health === PresentHealth.unknown);
+
 /** The least proof: it may have crashed since, as when the revert restarted its database. */
 export const wasOnceHealthy = (main: ObservedJob, version: Job, group: string): boolean =>
   allocationsOf(main, version, group).some(({ DeploymentStatus }) => DeploymentStatus?.Healthy);

@@ -23,6 +23,7 @@ import {
   copiesOf,
   deploymentOf,
   engineWaitOf,
+  failsCheckSincePassing,
   hasFailed,
   hasPassed,
   hasStarted,
@@ -58,6 +59,8 @@ const CRASHES_MAX = 3;
 const SLOW_STOP_MS = 5000;
 /** How long after the others have started a service may still crash. At its first start, they may need time. */
 const CRASH_PATIENCE_MS = { release: 10_000, firstStart: 45_000 };
+/** For a copy that was healthy, and so needs no time to start. Its service may have no old copy any more. */
+const FAILING_CHECK_PATIENCE_MS = 20_000;
 /** Older servers do not end the deployment of a release that is healthy in part. */
 const PARTIAL_END_PATIENCE_MS = 15_000;
 /** Bounds the wait where no deployment's deadline does. */
@@ -403,10 +406,13 @@ class Rollout {
     // A lost network restarts all tasks of a group, which is one crash.
     const hasCrashed = now.restarts - seen.restarts >= CRASHES_MAX + Math.max(0, statesOf(allocation).length - 1);
     if (hasCrashed && waitedMs > CRASH_PATIENCE_MS[isRelease ? "release" : "firstStart"]) return crashText(allocation);
-    const allowedMs = startTimeMs(findGroup(this.version, name));
+    const group = findGroup(this.version, name);
+    const cause = engineWaitOf(allocation) ?? databaseWaitOf(allocation) ?? this.#absenceText(name);
+    const hasLostHealth =
+      cause === undefined && named(this.#changed, name) && canariesOf(group) > 0 && failsCheckSincePassing(allocation);
+    const allowedMs = hasLostHealth ? FAILING_CHECK_PATIENCE_MS : startTimeMs(group);
     const isOverdue = waitedMs > allowedMs && (this.#isReplacement(name) || !this.#isDeploying);
     if (!isOverdue) return undefined;
-    const cause = engineWaitOf(allocation) ?? databaseWaitOf(allocation) ?? this.#absenceText(name);
     if (cause === undefined && now.restarts > seen.restarts) return crashText(allocation);
     if (cause === undefined && allocation.DeploymentStatus?.Healthy) return "was healthy, and fails its check since";
     return `does not become healthy. ${cause ?? "If it needs longer, raise `start_period` of its `healthcheck`"}`;

@@ -74,12 +74,12 @@ test("a check that fails now and then does not begin the time again", () => {
   expect(promotesAt(15)).toEqual([true]);
 });
 
-test("a new copy that hangs after it was healthy is not blamed on a slow start", () => {
+test.each(["unhealthy", "unknown"])("a new copy that is %s after it was healthy fails after 20 seconds", (Health) => {
   const { commandAt, canary, main } = startRelease();
-  Object.assign(canary, { Health: "unhealthy", StartedAt: "2026-01-01T00:00:00Z" });
+  Object.assign(canary, { Health, StartedAt: "2026-01-01T00:00:00Z" });
   main.allocations.at(-1).TaskStates.worker.StartedAt = canary.StartedAt;
-  commandAt(0);
-  expect(commandAt(600)).toEqual({ step: "failed", text: expect.stringContaining("web was healthy, and fails") });
+  expect([commandAt(0).step, commandAt(20).step]).toEqual(["wait", "wait"]);
+  expect(commandAt(21)).toEqual({ step: "failed", text: expect.stringContaining("web was healthy, and fails") });
 });
 
 test("an old copy that fails is not kept", () => {

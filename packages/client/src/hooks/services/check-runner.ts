@@ -46,6 +46,8 @@ const MIN_TIMEOUT_MS = 1_000;
 const STARTING_INTERVAL_MS = 2_000;
 /** After a canary's first success. It covers the usual `min_healthy_time` and the observation of its release. */
 const OBSERVED_MS = 25_000;
+/** A canary's probe may hang if it takes this long, and this many times as long as its last success. */
+const SLOW_PROBE = { minMs: 5_000, factor: 3 };
 
 /** Runs one health check periodically. */
 export class CheckRunner {
@@ -62,6 +64,8 @@ export class CheckRunner {
   /** Monotonic. A success from then on ends the start, with its short interval. */
   #startEndMs: number | undefined;
   #hasStarted = false;
+  /** How long the last successful probe has taken. */
+  #lastSuccessMs = 0;
   /** Consecutive failures that count towards `check_restart`. They count from `#graceEndMs` on. */
   #unhealthy = 0;
   #graceEndMs: number;
@@ -139,12 +143,16 @@ export class CheckRunner {
     const { check, probe, redact, clock, random } = this.#options;
     const timeoutMs = Math.min(DELAY_MAX_MS, Math.max(MIN_TIMEOUT_MS, check.Timeout / NS_PER_MS));
     const startMs = clock.monotonicMs();
+    const isOnTrial = this.#options.isObserved && this.#startEndMs !== undefined && !this.#hasStarted;
+    const slowMs = Math.min(timeoutMs, Math.max(SLOW_PROBE.minMs, SLOW_PROBE.factor * this.#lastSuccessMs));
+    this.#timer = isOnTrial ? clock.after(slowMs, () => this.#doubt(), BACKGROUND) : undefined;
     let result: ProbeResult | undefined;
     try {
       result = await probe(timeoutMs, this.#stop.signal);
     } catch (error) {
       result = { status: "critical", output: `nomad: ${errorMessage(error)}`, code: 0 };
     }
+    this.#timer?.clear();
     if (this.#stop.signal.aborted) return;
     if (result && redact)
       result = { ...result, output: redact(result.output), ...(result.report && { report: redact(result.report) }) };
@@ -155,11 +163,19 @@ export class CheckRunner {
     if (result?.status === "passing") {
       this.#startEndMs ??= startMs + (this.#options.isObserved ? OBSERVED_MS : 0);
       this.#hasStarted ||= startMs >= this.#startEndMs;
-    }
+      this.#lastSuccessMs = clock.monotonicMs() - startMs;
+    } else if (isOnTrial && counts) this.#doubt();
     const longestMs = check.ContainerHealthcheck && !this.#hasStarted ? STARTING_INTERVAL_MS : Infinity;
     const intervalMs = Math.max(MIN_INTERVAL_MS, Math.min(check.Interval / NS_PER_MS, longestMs));
     // Jitter spreads out checks that started together.
     this.#timer = clock.after(intervalMs * (0.95 + 0.1 * random.next()), () => inBackground(this.#probe()), BACKGROUND);
+  }
+
+  /** An unknown status delays a canary's promotion, and returns its requests to an old copy if there still is one. */
+  #doubt(): void {
+    if (this.#state !== "passing") return;
+    this.#state = "pending";
+    this.#options.onChange();
   }
 
   protected record(result: ProbeResult | undefined): void {

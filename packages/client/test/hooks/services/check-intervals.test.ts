@@ -5,13 +5,22 @@ import { ManualClock } from "../../../../shared/test/manual-clock.js";
 import { CheckRunner } from "../../../src/hooks/services/check-runner.js";
 
 /** The state at each of these seconds of a container's default check, whose probe fails in the given span. */
-async function statesAt(seconds: number[], isObserved: boolean, [from, to]: number[]) {
+async function statesAt(seconds: number[], isObserved: boolean, [from, to]: number[], hangs = false) {
   const clock = new ManualClock();
   const startMs = clock.monotonicMs();
   const elapsed = () => (clock.monotonicMs() - startMs) / 1000;
   const runner = new CheckRunner({
-    check: { ContainerHealthcheck: true, Interval: 30e9, SuccessBeforePassing: 0, FailuresBeforeCritical: 2 },
-    probe: () => Promise.resolve({ status: elapsed() >= from && elapsed() < to ? "critical" : "passing" }),
+    check: {
+      ContainerHealthcheck: true,
+      Interval: 30e9,
+      Timeout: 30e9,
+      SuccessBeforePassing: 0,
+      FailuresBeforeCritical: 2,
+    },
+    probe: (timeoutMs) => {
+      if (elapsed() < from || elapsed() >= to) return Promise.resolve({ status: "passing" });
+      return new Promise((resolve) => clock.after(hangs ? timeoutMs : 0, () => resolve({ status: "critical" })));
+    },
     isObserved,
     onChange: () => undefined,
     clock,
@@ -30,6 +39,11 @@ async function statesAt(seconds: number[], isObserved: boolean, [from, to]: numb
 test("a canary that falls ill just after it is healthy shows that before its promotion", async () => {
   expect(await statesAt([10, 18], true, [10, Infinity])).toEqual(["passing", "critical"]);
   expect(await statesAt([10, 18], false, [10, Infinity])).toEqual(["passing", "passing"]);
+});
+
+test("its first failure, or a probe that hangs, makes its status unknown", async () => {
+  expect(await statesAt([12.5], true, [10, Infinity])).toEqual(["pending"]);
+  expect(await statesAt([14, 18, 120], true, [10, Infinity], true)).toEqual(["passing", "pending", "critical"]);
 });
 
 test("its recovery shows as soon", async () => {
