@@ -58,27 +58,30 @@ export const canariesOf = (group: TaskGroup | undefined): number => group?.Updat
 export const withCanariesUpTo = (group: TaskGroup, most: number): TaskGroup =>
   group.Update && canariesOf(group) > most ? { ...group, Update: { ...group.Update, Canary: most } } : group;
 
-const isAwaitedIn = (groups: readonly TaskGroup[], name: string): boolean =>
-  groups.some(({ DependsOn }) => DependsOn?.some(({ Group }) => Group === name));
+const awaitedNames = (groups: readonly TaskGroup[]): Set<string> =>
+  new Set(groups.flatMap(({ DependsOn }) => DependsOn ?? []).map(({ Group }) => Group));
 
 /** The groups of a stored version, whose numbers may have been lowered, with those that their file would give them. */
-export const withUsualCanaries = (groups: readonly TaskGroup[]): TaskGroup[] =>
-  groups.map((group) => {
+export function withUsualCanaries(groups: readonly TaskGroup[]): TaskGroup[] {
+  const awaited = awaitedNames(groups);
+  return groups.map((group) => {
     if (!group.Update?.Canary) return group;
     const Canary = canaryCount({
       count: group.Count,
-      isAwaited: isAwaitedIn(groups, group.Name),
+      isAwaited: awaited.has(group.Name),
       hasFixedPort: hasCanaryWithPort(group),
       isImageKnown: group.Tasks.some(({ Meta }) => Meta?.[IMAGE_META] !== undefined),
     });
     return { ...group, Update: { ...group.Update, Canary } };
   });
+}
 
 /** For a version that follows a failure. It has no dry run, and must not wait for the room of a further canary. */
 export function withFewestCanaries(groups: readonly TaskGroup[], failed: Job): TaskGroup[] {
+  const awaited = awaitedNames(groups);
   return groups.map((group) => {
     const tried = findGroup(failed, group.Name);
-    return withCanariesUpTo(group, Math.max(1, isAwaitedIn(groups, group.Name) ? canariesOf(tried ?? group) : 1));
+    return withCanariesUpTo(group, Math.max(1, awaited.has(group.Name) ? canariesOf(tried ?? group) : 1));
   });
 }
 

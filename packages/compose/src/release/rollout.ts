@@ -406,6 +406,8 @@ class Rollout {
     // A lost network restarts all tasks of a group, which is one crash.
     const hasCrashed = now.restarts - seen.restarts >= CRASHES_MAX + Math.max(0, statesOf(allocation).length - 1);
     if (hasCrashed && waitedMs > CRASH_PATIENCE_MS[isRelease ? "release" : "firstStart"]) return crashText(allocation);
+    // No limit below is shorter.
+    if (waitedMs <= FAILING_CHECK_PATIENCE_MS) return undefined;
     const group = findGroup(this.version, name);
     const cause = engineWaitOf(allocation) ?? databaseWaitOf(allocation) ?? this.#absenceText(name);
     const hasLostHealth =

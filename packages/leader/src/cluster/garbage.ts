@@ -24,7 +24,6 @@ import {
 } from "@steppe/structs";
 
 import { diskWaitRecordOf } from "../evaluations/awaited-disks.js";
-
 import { nodesByMachine } from "../machines.js";
 import type { CopyRecords } from "./copy-records.js";
 

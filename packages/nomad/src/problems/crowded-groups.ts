@@ -1,7 +1,7 @@
 // Copies that have come together on one node, while the others were away or had not yet joined, stay there. A group
 // that asks for a spread over nodes does so to outlast the loss of one.
 import { planRebalance } from "@steppe/scheduler";
-import { seededRandom } from "@steppe/shared";
+import { groupBy, seededRandom } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import { type Job, JobType, type RebalanceMove, type TaskGroup, terminalStatus } from "@steppe/structs";
 
@@ -13,11 +13,14 @@ const spreadsOverNodes = (job: Job, group: TaskGroup): boolean =>
 /** The groups that ask for such a spread, and have several copies, all on one node. */
 export function crowdedGroups(view: ReadView, job: Job): TaskGroup[] {
   if (job.Type !== JobType.service) return [];
-  return job.TaskGroups.filter((group) => {
-    if (group.Count < 2 || !spreadsOverNodes(job, group)) return false;
-    const copies = view
-      .byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))
-      .filter((alloc) => alloc.TaskGroup === group.Name && !terminalStatus(alloc));
+  const spreading = job.TaskGroups.filter((group) => group.Count > 1 && spreadsOverNodes(job, group));
+  if (spreading.length === 0) return [];
+  const live = view
+    .byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))
+    .filter((one) => !terminalStatus(one));
+  const byGroup = groupBy(live, ({ TaskGroup }) => TaskGroup);
+  return spreading.filter(({ Name }) => {
+    const copies = byGroup.get(Name) ?? [];
     return copies.length > 1 && copies.every(({ NodeID }) => NodeID === copies[0]?.NodeID);
   });
 }

@@ -143,9 +143,9 @@ export class CheckRunner {
     const { check, probe, redact, clock, random } = this.#options;
     const timeoutMs = Math.min(DELAY_MAX_MS, Math.max(MIN_TIMEOUT_MS, check.Timeout / NS_PER_MS));
     const startMs = clock.monotonicMs();
-    const isOnTrial = this.#options.isObserved && this.#startEndMs !== undefined && !this.#hasStarted;
+    const isInObservation = this.#options.isObserved && this.#startEndMs !== undefined && !this.#hasStarted;
     const slowMs = Math.min(timeoutMs, Math.max(SLOW_PROBE.minMs, SLOW_PROBE.factor * this.#lastSuccessMs));
-    this.#timer = isOnTrial ? clock.after(slowMs, () => this.#doubt(), BACKGROUND) : undefined;
+    this.#timer = isInObservation ? clock.after(slowMs, () => this.#markPending(), BACKGROUND) : undefined;
     let result: ProbeResult | undefined;
     try {
       result = await probe(timeoutMs, this.#stop.signal);
@@ -164,7 +164,7 @@ export class CheckRunner {
       this.#startEndMs ??= startMs + (this.#options.isObserved ? OBSERVED_MS : 0);
       this.#hasStarted ||= startMs >= this.#startEndMs;
       this.#lastSuccessMs = clock.monotonicMs() - startMs;
-    } else if (isOnTrial && counts) this.#doubt();
+    } else if (isInObservation && counts) this.#markPending();
     const longestMs = check.ContainerHealthcheck && !this.#hasStarted ? STARTING_INTERVAL_MS : Infinity;
     const intervalMs = Math.max(MIN_INTERVAL_MS, Math.min(check.Interval / NS_PER_MS, longestMs));
     // Jitter spreads out checks that started together.
@@ -172,7 +172,7 @@ export class CheckRunner {
   }
 
   /** An unknown status delays a canary's promotion, and returns its requests to an old copy if there still is one. */
-  #doubt(): void {
+  #markPending(): void {
     if (this.#state !== "passing") return;
     this.#state = "pending";
     this.#options.onChange();

@@ -36,7 +36,7 @@ async function statesAt(seconds: number[], isObserved: boolean, [from, to]: numb
   return states;
 }
 
-test("a canary that falls ill just after it is healthy shows that before its promotion", async () => {
+test("a canary whose check begins to fail just after it is healthy is critical before its promotion", async () => {
   expect(await statesAt([10, 18], true, [10, Infinity])).toEqual(["passing", "critical"]);
   expect(await statesAt([10, 18], false, [10, Infinity])).toEqual(["passing", "passing"]);
 });
