@@ -10,9 +10,10 @@ export const root = fileURLToPath(new URL("..", import.meta.url));
 export const steppe = join(root, "packages/cli/bin/steppe.js");
 
 export async function install() {
+  // Node 26.0 truncates zstd data without an error, and a cancelled request can end its process.
   const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
-  if (major < 20 || (major === 20 && minor < 19)) {
-    console.error(`Steppe needs Node 20.19 or newer; this is ${process.version}.`);
+  if (major < 26 || (major === 26 && minor < 15)) {
+    console.error(`Steppe needs Node 26.15 or newer; this is ${process.version}.`);
     process.exit(1);
   }
   if (isOlder(join(root, "node_modules/.package-lock.json"), [join(root, "package-lock.json")])) {
@@ -47,7 +48,7 @@ export async function prepare() {
 function sources(directory) {
   return readdirSync(directory, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
-    .map((entry) => join(entry.parentPath ?? entry.path, entry.name));
+    .map((entry) => join(entry.parentPath, entry.name));
 }
 
 function isOlder(target, files) {

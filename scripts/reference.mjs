@@ -25,13 +25,6 @@ const escaped = (text) =>
 const table = (headings, rows) =>
   [headings, headings.map(() => "---"), ...rows].map((row) => `| ${row.map(escaped).join(" | ")} |`).join("\n");
 
-/** Items by what `keyOf` says of each, in the order in which they come. */
-function groupBy(items, keyOf) {
-  const groups = new Map();
-  for (const item of items) groups.set(keyOf(item), [...(groups.get(keyOf(item)) ?? []), item]);
-  return groups;
-}
-
 const METHODS = { GET: "read list", PUT: "create change register", DELETE: "delete" };
 
 /** Whether an endpoint's summary says more than its method and its path. */
@@ -84,9 +77,9 @@ function apiPage() {
     const [, version, word] = path.split("/");
     return version !== "v1" ? "" : words.has(word.replace(/s$/, "")) ? word.replace(/s$/, "") : word;
   };
-  const areas = groupBy(supported, areaOf);
+  const areas = Map.groupBy(supported, areaOf);
   const isSmall = ([area, endpoints]) => area === "" || endpoints.length < SECTION_FROM;
-  const sections = groupBy([...areas], (area) => (isSmall(area) ? "Others" : area[0]));
+  const sections = Map.groupBy([...areas], (area) => (isSmall(area) ? "Others" : area[0]));
   const texts = [...sections].sort(
     ([left], [right]) => (left === "Others") - (right === "Others") || byKey([left], [right]),
   );
@@ -97,13 +90,13 @@ function apiPage() {
     "- The token goes into the header `X-Nomad-Token`. The right that it needs stands beside the method; `a|b` means one of them, `a+b` both. `any` is any valid token. Without a right, no token is needed, or only a node's own secret.\n- Unless the table says more, GET reads, PUT creates or changes, and DELETE deletes. PUT can be POST too. `?region=` and `?namespace=` choose where.\n- GET↻ waits for a change after `index`, for `wait` at most. [Using the API](../running-jobs/using-the-api.md) explains this, `stale`, filters and pages.\n- Lists take `prefix`, `filter`, `per_page`, `next_token` and `reverse`.\n- GET↻± can send [only the rows that have changed](#changes-to-a-list).\n- `:id+` can contain slashes.",
     CHANGES,
     ...texts.map(([title, areas]) => {
-      const paths = groupBy(
+      const paths = Map.groupBy(
         areas.flatMap(([, endpoints]) => endpoints),
         ({ path }) => path,
       );
       const rows = [...paths].map(([path, endpoints]) => {
         const methods = endpoints.map(methodRow);
-        const rights = groupBy(methods, ([method]) => method.replace(/^\S+/, ""));
+        const rights = Map.groupBy(methods, ([method]) => method.replace(/^\S+/, ""));
         const names = [...rights].map(
           ([right, same]) => `${same.map(([method]) => method.split(" ")[0]).join(" ")}${right}`,
         );
@@ -121,7 +114,7 @@ const flagName = (name, kind) =>
   `\`-${name}${kind === "switch" ? "" : kind === "list" ? "=VALUE…" : `=${kind.toUpperCase()}`}\``;
 /** Flags that mean the same share a row. */
 const flagRows = (flags) =>
-  [...groupBy(flags, ([, { help }]) => help)].map(([help, same]) => [
+  [...Map.groupBy(flags, ([, { help }]) => help)].map(([help, same]) => [
     same.map(([name, { kind }]) => flagName(name, kind)).join(", "),
     help,
   ]);
@@ -163,13 +156,13 @@ function commandRows(command, general, explained) {
 /** Commands by the first word of their names. */
 function cliPage() {
   const flags = commands.flatMap((command) => Object.entries(command.flags ?? {})).filter(explains);
-  const often = [...groupBy(flags, ([name, { help }]) => `${name} ${help}`).values()]
+  const often = [...Map.groupBy(flags, ([name, { help }]) => `${name} ${help}`).values()]
     .filter(({ length }) => length >= SHARED_BY)
     .sort((left, right) => right.length - left.length);
   // Of one name the commonest: what another command means by it stands there.
-  const shared = Object.fromEntries([...groupBy(often, ([[name]]) => name).values()].map(([[flag]]) => flag));
-  const areas = groupBy(commands, ({ name }) => name.split(" ")[0]);
-  const sections = groupBy([...areas], ([area, { length }]) => (length < SECTION_FROM ? "Other commands" : area));
+  const shared = Object.fromEntries([...Map.groupBy(often, ([[name]]) => name).values()].map(([[flag]]) => flag));
+  const areas = Map.groupBy(commands, ({ name }) => name.split(" ")[0]);
+  const sections = Map.groupBy([...areas], ([area, { length }]) => (length < SECTION_FROM ? "Other commands" : area));
   const texts = [...sections].sort(([left], [right]) => (left === "Other commands") - (right === "Other commands"));
   return [
     "# The command line",
@@ -253,7 +246,7 @@ function settingText({ about, anyOf, reloads }) {
 function configurationPage() {
   const settings = [...settingRows(SETTINGS)];
   const used = settings.filter(([, row]) => row.instead === undefined);
-  const blocks = groupBy(used, ([key]) => (key.includes(".") ? key.split(".")[0] : ""));
+  const blocks = Map.groupBy(used, ([key]) => (key.includes(".") ? key.split(".")[0] : ""));
   const sections = [...blocks].map(([block, settings]) => {
     const rows = settings.map(([key, row]) => [
       `\`${block === "" ? key : key.slice(block.length + 1)}\``,
@@ -285,9 +278,9 @@ const PUBLISHERS = {
 
 /** Metrics by who publishes them, and by their labels. */
 function metricsPage() {
-  const byOrigin = groupBy(Object.entries(METRICS), ([, { from }]) => from);
+  const byOrigin = Map.groupBy(Object.entries(METRICS), ([, { from }]) => from);
   const sections = [...byOrigin].map(([from, metrics]) => {
-    const tables = [...groupBy(metrics, ([, { labels }]) => labels.join())].map(([, alike]) => {
+    const tables = [...Map.groupBy(metrics, ([, { labels }]) => labels.join())].map(([, alike]) => {
       const labels = alike[0][1].labels.map((label) => `\`${label}\``).join(", ");
       const rows = alike.map(([name, metric]) => [
         `\`${name}\``,
@@ -324,7 +317,7 @@ function driverTables(part, titleOf) {
     const firstOf = (row) => known.get(row.join());
     const own = rows.filter((row) => firstOf(row) === undefined);
     const shared = [
-      ...groupBy(
+      ...Map.groupBy(
         rows.filter((row) => !own.includes(row)),
         firstOf,
       ),
@@ -369,7 +362,7 @@ function driverDifferences() {
       [...differences(fields)].map(([name, differs]) => [`\`${driver}\`: \`${name}\``, differs]),
     ),
   );
-  const once = groupBy(rows, ([, differs]) => differs);
+  const once = Map.groupBy(rows, ([, differs]) => differs);
   return table(
     ["Argument", "Difference"],
     [...once].map(([differs, same]) => [

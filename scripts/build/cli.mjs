@@ -74,7 +74,7 @@ const common = {
   outdir: next,
   bundle: true,
   platform: "node",
-  target: "node20",
+  target: "node26",
   external: PACKAGES,
   plugins: [compiledChecks, packageFiles],
   // Minify, but keep names for readable stack traces. NODE_OPTIONS=--enable-source-maps adds the lines.

@@ -8,7 +8,7 @@ import { root } from "../prepare.mjs";
 import { downloadPackage } from "./download.mjs";
 import { formatNotice } from "./notices.mjs";
 
-export const NODE_VERSION = "26.15.0";
+export const NODE_VERSION = "26.15.1";
 
 /** @returns the path of the program, and its licence notice */
 export function fetchNode(directory, arch = process.arch) {

@@ -159,7 +159,7 @@ async function bundleWith(mutation, entry, outfile) {
     bundle: true,
     format: "esm",
     platform: "node",
-    target: "node20",
+    target: "node26",
     logLevel: "error",
     plugins: [plugin],
   });

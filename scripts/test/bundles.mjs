@@ -20,7 +20,7 @@ const COMMON = {
   // These load files that lie beside them (a native addon, a binary, protocol definitions), or are Jest's own.
   external: ["@grpc/grpc-js", "@jest/globals", "classic-level", "esbuild", "msgpackr-extract", "playwright-core"],
   platform: "node",
-  target: "node20",
+  target: "node26",
   sourcesContent: false,
   logLevel: "silent",
 };
@@ -140,9 +140,6 @@ export async function bundleSources(directory, { linksMap }) {
   });
 }
 
-/** In older versions of Node, `import()` fails in a script that comes from a code cache. */
-const CAN_CACHE_CODE = parseInt(process.versions.node) >= 26;
-
 /** The first process of a run with this Node and these flags leaves V8's code cache for the others. */
 function compileSources(directory) {
   const filename = sourcesFile(directory);
@@ -150,7 +147,7 @@ function compileSources(directory) {
   const cachedData = existsSync(cache) ? readFileSync(cache) : undefined;
   const importModuleDynamically = constants.USE_MAIN_CONTEXT_DEFAULT_LOADER;
   const script = new Script(readFileSync(filename, "utf8"), { filename, cachedData, importModuleDynamically });
-  if (cachedData === undefined && CAN_CACHE_CODE) {
+  if (cachedData === undefined) {
     const unfinished = `${cache}.${randomUUID()}`;
     writeFileSync(unfinished, script.createCachedData());
     renameSync(unfinished, cache);

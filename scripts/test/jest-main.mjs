@@ -10,8 +10,8 @@ const outputDirectory = process.env.STEPPE_TEST_OUTPUT ?? "";
 const options = JSON.parse(process.argv[2] ?? "{}");
 process.env.NODE_ENV ??= "test";
 
-// Later processes of the run need not compile Jest again. Node 20 lacks this function.
-Reflect.get(module, "enableCompileCache")?.(join(outputDirectory, "../compiled"));
+// Later processes of the run need not compile Jest again.
+module.enableCompileCache(join(outputDirectory, "../compiled"));
 const { runCLI } = await import("jest");
 
 const { results } = await runCLI(

@@ -25,8 +25,6 @@ const QUICK_FLAGS = [
   "--initial-old-space-size=512",
   // A later file needs the same functions of the bundle.
   "--no-flush-bytecode",
-  // Most functions run too briefly to repay their optimization. Later versions lack this flag.
-  ...(process.versions.node.startsWith("20.") ? ["--interrupt-budget=1000000"] : []),
 ];
 
 /** How test/support/prerequisite.ts gives the reason of a skip in the name of a test or a group of tests. */

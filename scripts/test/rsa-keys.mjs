@@ -8,8 +8,9 @@ import { promisify } from "node:util";
 const MODULUS_BITS = 2048;
 const EXPONENT = 65537n;
 
+/** @typedef {Record<"publicKey" | "privateKey", crypto.KeyObject>} KeyPair */
+
 const { generateKeyPair } = crypto;
-/** @type {(type: "rsa", options: crypto.RSAKeyPairKeyObjectOptions) => Promise<crypto.KeyPairKeyObjectResult>} */
 const generate = promisify(generateKeyPair);
 
 /** The inverse by the extended Euclidean algorithm. */
@@ -28,7 +29,7 @@ function toBase64Url(number) {
   return Buffer.from(digits.length % 2 === 0 ? digits : `0${digits}`, "hex").toString("base64url");
 }
 
-/** @type {(p: bigint, q: bigint) => crypto.KeyPairKeyObjectResult} */
+/** @type {(p: bigint, q: bigint) => KeyPair} */
 function keyOf(p, q) {
   const d = invert(EXPONENT, (p - 1n) * (q - 1n));
   const numbers = { n: p * q, e: EXPONENT, d, p, q, dp: d % (p - 1n), dq: d % (q - 1n), qi: invert(q, p) };

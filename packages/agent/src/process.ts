@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setFlagsFromString } from "node:v8";
 
-import { BACKGROUND, errorMessage, inBackground, newGate, onBackgroundError, systemClock } from "@steppe/shared";
+import { BACKGROUND, errorMessage, inBackground, onBackgroundError, systemClock } from "@steppe/shared";
 import { machineErrors } from "@steppe/access";
 import { SHUTDOWN_MAX_MS } from "@steppe/client";
 
@@ -50,10 +50,10 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
       exposureWarning(configuration),
     ];
     for (const warning of warnings) if (warning !== undefined) logger.warn(warning);
-    const failure = newGate<number>();
+    const failure = Promise.withResolvers<number>();
     const onFatal = (error: Error): void => {
       logger.error(error.message);
-      failure.open(1);
+      failure.resolve(1);
     };
     onBackgroundError(backgroundErrorHandler(logger, systemClock, onFatal));
     const reload = async (): Promise<void> => {
@@ -64,13 +64,13 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
         serviceManager.ready(`listens on ${address}`);
       }
     };
-    const stopRequest = newGate<"leave" | "removed">();
+    const stopRequest = Promise.withResolvers<"leave" | "removed">();
     const agent = await startAgent(configuration, {
       logger,
       onFatal,
       requestReload: reload,
-      requestLeave: () => stopRequest.open("leave"),
-      onRemoved: () => stopRequest.open("removed"),
+      requestLeave: () => stopRequest.resolve("leave"),
+      onRemoved: () => stopRequest.resolve("removed"),
       onWaiting: (reason) => serviceManager.waiting(reason),
     });
     const address = `${configuration.tls?.http === true ? "https" : "http"}://${agent.httpAddress}`;
@@ -81,7 +81,7 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
     tuneV8();
     logger.info(`Steppe agent ${configuration.name} (${agent.roles.join(" and ")}) listens on ${address}`);
     serviceManager.ready(`listens on ${address}`);
-    const stopped = Promise.race([untilSignal(), stopRequest.opened]).then(async (reason) => {
+    const stopped = Promise.race([untilSignal(), stopRequest.promise]).then(async (reason) => {
       logger.info(`${reason}: stopping`);
       serviceManager.stopping();
       if (reason === "removed") {
@@ -99,7 +99,7 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
       }
       return stopOrTimeOut(agent, leavesCluster);
     });
-    return await Promise.race([stopped, failure.opened]);
+    return await Promise.race([stopped, failure.promise]);
   } finally {
     if (temporary !== undefined) rmSync(temporary, { recursive: true, force: true });
   }

@@ -56,5 +56,4 @@ export { limitBytes, type LimitedRequest, type LimitedResponse, sendLimitedReque
 export { addressForProxy, proxyAgent, proxyOf } from "./client/proxy.js";
 export type { ResponseMeta, QueryValues } from "./client/query.js";
 export { aborted, timedOut, unreachable } from "./client/errors.js";
-export { destroyRequest } from "./client/destroy-request.js";
 export { listObjects, xmlText } from "./client/s3-listing.js";

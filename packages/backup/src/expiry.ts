@@ -1,4 +1,3 @@
-import { groupBy } from "@steppe/shared";
 import type { BackupSchedule, SavedVolume } from "@steppe/structs";
 
 import { savedVolumesIn, snapshotsOf, type StoredSnapshot } from "./repositories.js";
@@ -12,7 +11,7 @@ const MONDAY_OFFSET_MS = 3 * DAY_MS;
  * so nothing expires because backups have stopped. A manifest keeps all its volumes.
  */
 export function expiredSnapshots(snapshots: readonly StoredSnapshot[], rule: BackupSchedule, nowMs: number): string[] {
-  const byVolume = groupBy(savedVolumesIn(snapshots), ({ FirstID }) => FirstID);
+  const byVolume = Map.groupBy(savedVolumesIn(snapshots), ({ FirstID }) => FirstID);
   const kept = new Set([...byVolume.values()].flatMap((saved) => keptOf(saved, rule)).map(({ BackupID }) => BackupID));
   // It is unknown which snapshots such a manifest names.
   if (snapshots.some(({ saved }) => saved?.length === 0)) return [];
@@ -30,7 +29,7 @@ function keptOf(saved: readonly SavedVolume[], rule: BackupSchedule): readonly S
   const [newest] = saved;
   if (!newest || newest.ShrunkFromBytes > 0) return saved;
   const lastOfEach = (count: number, periodOf: (timeMs: number) => number): SavedVolume[] =>
-    [...groupBy(saved, ({ TimeMs }) => periodOf(TimeMs)).values()]
+    [...Map.groupBy(saved, ({ TimeMs }) => periodOf(TimeMs)).values()]
       .slice(0, count)
       .flatMap((period) => period.slice(0, 1));
   return [

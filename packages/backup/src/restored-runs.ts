@@ -1,5 +1,4 @@
 // A restore of the state does not undo what a Compose migration or launch has done, and does not end one at once.
-import { groupBy } from "@steppe/shared";
 import { jobKey, type ReadView, storedForm } from "@steppe/state";
 import {
   type Allocation,
@@ -80,7 +79,7 @@ function finishedRevision(version: Job, allocs: readonly Allocation[]): string[]
 }
 
 const finishedRevisions = (allocs: readonly Allocation[]): string[] =>
-  [...groupBy(allocs, (alloc) => alloc.Job.Version).values()].flatMap((own) =>
+  [...Map.groupBy(allocs, (alloc) => alloc.Job.Version).values()].flatMap((own) =>
     own[0] ? finishedRevision(own[0].Job, own) : [],
   );
 

@@ -1,9 +1,9 @@
-import type { ReadEntry } from "tar";
+import type { EntryData, ParseEvent, Parser } from "tar";
 
 import { archiveErrors } from "./errors.js";
 
-// Streams for the `tar` library, whose own `create` and `extract` work on named files. The library is loaded on first
-// use, so that it adds nothing to the start of an agent.
+// Streams for the `tar` library, whose own reader accepts an archive that is truncated between two files. The library
+// is loaded on first use, so that it adds nothing to the start of an agent.
 
 const BLOCK_BYTES = 512;
 const GZIP_FIRST_BYTE = 0x1f;
@@ -53,27 +53,39 @@ export async function* readTar(source: AsyncIterable<Buffer>): AsyncGenerator<Ta
 }
 
 /** Yields each file's entry and then the chunks of its content. At most one chunk of `source` is held in memory. */
-async function* parse(source: AsyncIterable<Buffer>): AsyncGenerator<ReadEntry | Buffer> {
+async function* parse(source: AsyncIterable<Buffer>): AsyncGenerator<EntryData | Buffer> {
   const { Parser } = await import("tar");
-  const items: (ReadEntry | Buffer)[] = [];
-  const state = { started: false, damaged: false, complete: false };
-  const parser = new Parser({ strict: true, brotli: false, zstd: false });
-  parser.on("error", () => (state.damaged = true));
-  parser.on("eof", () => (state.complete = true));
-  parser.on("entry", (entry: ReadEntry) => {
-    if (entry.type !== "File") return void entry.resume();
-    items.push(entry);
-    entry.on("data", (chunk) => items.push(chunk));
-  });
+  const parser = new Parser({ onwarn: refuseInvalidEntry, filter: (_, { type }) => type === "File" });
+  let readBytes = 0;
+  let wholeBytes = Infinity;
+  // The parser drops all that follows the end marker. It is still read, so that gzip verifies its checksum.
   for await (const chunk of source) {
-    // The parser would buffer all that follows the end marker. It is still read, so that gzip verifies its checksum.
-    if (state.complete) continue;
-    // The parser cannot be told to leave a second layer of gzip alone, and would inflate it without back-pressure.
-    if (!state.started && chunk[0] === GZIP_FIRST_BYTE) state.damaged = true;
-    else parser.write(chunk);
-    state.started = true;
-    if (state.damaged) throw archiveErrors.archiveInvalid({ reason: "archive/tar: invalid tar header" });
-    yield* items.splice(0);
+    // A second layer of gzip can be shorter than a header.
+    if (readBytes === 0 && chunk[0] === GZIP_FIRST_BYTE) throw invalidHeader();
+    readBytes += chunk.byteLength;
+    parser.push(chunk);
+    for (let event = nextEvent(parser); event; event = nextEvent(parser)) {
+      if (event.type === "entry" && !event.entry.ignore) yield event.entry;
+      else if (event.type === "body") yield event.data as Buffer;
+      // The parser stops at the first of the two empty blocks.
+      else if (event.type === "end") wholeBytes = parser.offset + BLOCK_BYTES;
+    }
   }
-  if (!state.complete) throw archiveErrors.archiveInvalid({ reason: "unexpected EOF" });
+  if (readBytes < wholeBytes) throw archiveErrors.archiveInvalid({ reason: "unexpected EOF" });
+}
+
+const invalidHeader = (cause?: unknown): Error =>
+  archiveErrors.archiveInvalid({ reason: "archive/tar: invalid tar header" }, cause);
+
+/** The only other warning is for an archive without files. */
+function refuseInvalidEntry(code: string, message: string): void {
+  if (code === "TAR_ENTRY_INVALID") throw new Error(message);
+}
+
+function nextEvent(parser: Parser): ParseEvent | undefined {
+  try {
+    return parser.next();
+  } catch (error) {
+    throw invalidHeader(error);
+  }
 }

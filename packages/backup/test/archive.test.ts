@@ -7,7 +7,7 @@ import { buffer } from "node:stream/consumers";
 import { gunzipSync, gzipSync, inflateRawSync } from "node:zlib";
 
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { createArchive } from "../src/archive.js";
 import { checkDiskSpace, checkRestoreSpace } from "../src/disk-space.js";
@@ -73,7 +73,7 @@ test("an answer whose reader went away before the first byte leaves nothing open
 test("any state becomes one gzip member with the announced size and digest, and comes back", async () => {
   const chunks = fc.array(fc.uint8Array({ maxLength: 1500, size: "max" }), { maxLength: 4 });
   await fc.assert(
-    fc.asyncProperty(chunks, async (state) => {
+    fc.property(chunks, async (state) => {
       const { stream, sizeBytes, digest } = await make(state);
       const zipped = await buffer(stream);
       expect([zipped.length, createHash("sha256").update(zipped).digest("base64")]).toEqual([sizeBytes, digest]);

@@ -1,6 +1,6 @@
 import { expect, test } from "@jest/globals";
 import { decode, SavedVolumeSchema } from "@steppe/structs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { expiredSnapshots } from "../src/expiry.js";
 import { listSnapshots, savedVolumesIn, saveManifest, type StoredSnapshot } from "../src/repositories.js";
@@ -42,9 +42,9 @@ test("a snapshot without a manifest expires after a day", () => {
   expect(expiredSnapshots([backup(0)[0], backup(2)[0]], RULE, NOW_MS)).toEqual(["v 03-29"]);
 });
 
-test("under any rule each volume keeps its newest backup", () => {
+test("under any rule each volume keeps its newest backup", async () => {
   const days = fc.uniqueArray(fc.nat(300), { minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(days, days, fc.nat(2), (first, second, count) => {
       const rule = { ...RULE, KeepDaily: count, KeepWeekly: count, KeepMonthly: 0 };
       const all = [first, second].flatMap((ages, volume) => ages.flatMap((age) => backup(age, {}, `${volume}`)));
@@ -56,7 +56,7 @@ test("under any rule each volume keeps its newest backup", () => {
 
 test("a manifest's tags carry any name, and other people's snapshots are not listed", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.string({ unit: "grapheme" }), fc.string(), async (Name, junk) => {
+    fc.property(fc.string({ unit: "grapheme" }), fc.string(), async (Name, junk) => {
       const saved = decode(SavedVolumeSchema, { Name });
       const stored = [{ id: "foreign", time: "", tags: ["manifest"] }];
       // restic splits a tag at commas.

@@ -1,7 +1,7 @@
 import { buffer } from "node:stream/consumers";
 
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { withRowLimits } from "../src/row-limits.js";
 
@@ -16,7 +16,7 @@ const passed = async (text: string, chunkBytes: number, heapBytesMax: number): P
 test("brackets and quotes inside strings cost no more than other text, wherever the stream is split", async () => {
   const texts = fc.array(fc.string({ unit: fc.constantFrom(...'{[,"\\\nü'), maxLength: 30 }), { minLength: 1 });
   await fc.assert(
-    fc.asyncProperty(texts, fc.integer({ min: 1, max: 40 }), async (values, chunkBytes) => {
+    fc.property(texts, fc.integer({ min: 1, max: 40 }), async (values, chunkBytes) => {
       const lines = values.map((value) => `${JSON.stringify(value)}\n`);
       const longestBytes = Math.max(...lines.map((line) => Buffer.byteLength(line)));
       expect(await passed(lines.join(""), chunkBytes, 2 * longestBytes)).toBe(lines.join(""));

@@ -1,7 +1,7 @@
 import { gzipSync } from "node:zlib";
 
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { readTar, TAR_END, tarEntry, tarHeader } from "../src/tar.js";
 
@@ -37,7 +37,7 @@ const chunkBytes = fc.integer({ min: 1, max: 5000 });
 
 test("files come back as written, wherever the stream is split", async () => {
   await fc.assert(
-    fc.asyncProperty(contents, chunkBytes, async (files, bytes) => {
+    fc.property(contents, chunkBytes, async (files, bytes) => {
       const read = await unpack(inChunks(await pack(files), bytes));
       expect(read.map(([name, content]) => [name, String(content)])).toEqual(
         files.map((content, at) => [`file-${at}`, String(content)]),
@@ -48,7 +48,7 @@ test("files come back as written, wherever the stream is split", async () => {
 
 test("an archive that is truncated anywhere is refused", async () => {
   await fc.assert(
-    fc.asyncProperty(contents, chunkBytes, fc.nat(), async (files, bytes, cut) => {
+    fc.property(contents, chunkBytes, fc.nat(), async (files, bytes, cut) => {
       const whole = await pack(files);
       await expect(unpack(inChunks(whole.subarray(0, cut % whole.length), bytes))).rejects.toThrow("unexpected EOF");
     }),
@@ -83,7 +83,7 @@ test("the source is read no faster than the content is consumed, and to its end"
 test("a header carries any size, also beyond the 8 GiB of its octal field", async () => {
   const sizes = fc.oneof(fc.constantFrom(2 ** 32, 2 ** 33 - 1, 2 ** 33), fc.integer({ min: 1, max: 2 ** 50 }));
   await fc.assert(
-    fc.asyncProperty(sizes, async (sizeBytes) => {
+    fc.property(sizes, async (sizeBytes) => {
       const { value } = await readTar(inChunks(await tarHeader("state.bin", sizeBytes, 0), 512)).next();
       expect(value).toMatchObject({ name: "state.bin", sizeBytes });
     }),

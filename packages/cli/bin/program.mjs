@@ -12,12 +12,12 @@ const CHECKSUM_BYTES = 4;
 
 /**
  * Replaces this process with one whose heap and threads fit the machine, unless the user has chosen their sizes.
- * Node 20 cannot replace a process, so its defaults apply there. The launcher of the packages passes the flags itself.
+ * The launcher of the packages passes the flags itself.
  */
 export async function restartWithNodeFlags() {
   const { execPath, execArgv, argv, platform, connected } = process;
   // The channel to a parent that forked this process would not survive.
-  if (process.execve === undefined || platform !== "linux" || connected) return;
+  if (platform !== "linux" || connected) return;
   if (execArgv.some((flag) => /^--max[-_]old[-_]space[-_]size/.test(flag))) return;
   const { spawnSync } = await import("node:child_process");
   const script = '. "$0"; steppe_choose_flags ""; printf %s "$steppe_flags"';

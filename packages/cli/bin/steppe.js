@@ -5,6 +5,12 @@
 const { readdirSync, statSync } = require("node:fs");
 const { join } = require("node:path");
 
+const [major, minor] = process.versions.node.split(".").map(Number);
+if (major < 26 || (major === 26 && minor < 15)) {
+  process.stderr.write(`steppe: it needs Node.js 26.15 or newer, and this is ${process.version}: upgrade Node.js\n`);
+  process.exit(1);
+}
+
 const packages = join(__dirname, "../..");
 const writtenMs = (path) => statSync(`${packages}/${path}`, { throwIfNoEntry: false })?.mtimeMs ?? 0;
 

@@ -1,4 +1,4 @@
-import { appendTo, groupBy } from "@steppe/shared";
+import { appendTo } from "@steppe/shared";
 
 import { capabilitiesOf } from "./command-rights.js";
 import type { Command } from "./command.js";
@@ -35,7 +35,7 @@ const GROUPS: Readonly<Record<string, string>> = {
 
 /** The top-level help: one entry for each command group and each standalone command. */
 export function overview(): string {
-  const groups = groupBy(commands, ({ name }) => name.split(" ")[0] ?? "");
+  const groups = Map.groupBy(commands, ({ name }) => name.split(" ")[0] ?? "");
   const lines = [...groups]
     .sort(([left], [right]) => (left < right ? -1 : 1))
     .map(([name, members]) => {

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { connectionSettings } from "../src/connection-settings.js";
 import { contextFile, selectContext, writeContext } from "../src/contexts.js";
@@ -70,8 +70,8 @@ describe("a cluster token", () => {
     secret: fc.uuid(),
   });
 
-  test("needs no quotes in a shell, and is read back with any line end", () => {
-    fc.assert(
+  test("needs no quotes in a shell, and is read back with any line end", async () => {
+    await fc.assert(
       fc.property(tokens, fc.constantFrom("", "\n", "\r\n"), (token, end) => {
         expect(formatClusterToken(token)).toMatch(/^[\w.-]+$/);
         expect(parseClusterToken(formatClusterToken(token) + end)).toEqual(token);
@@ -79,8 +79,8 @@ describe("a cluster token", () => {
     );
   });
 
-  test("is refused if it is cut off anywhere", () => {
-    fc.assert(
+  test("is refused if it is cut off anywhere", async () => {
+    await fc.assert(
       fc.property(tokens.map(formatClusterToken), fc.nat(), (text, at) => {
         expect(() => parseClusterToken(text.slice(0, at % text.length))).toThrow("incomplete or damaged");
       }),

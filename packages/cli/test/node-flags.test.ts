@@ -62,7 +62,7 @@ test("without /proc, Node's default applies", () => {
   expect(chosenFlags()).toBe("");
 });
 
-/** Runs the command through a link. A stand-in for `process.execve`, which Node 20 lacks, prints its arguments. */
+/** Runs the command through a link. A stand-in for `process.execve` prints its arguments. */
 function restartsWith(flags, args, options = "") {
   write({
     "execve.cjs": "process.execve = (_, args) => { console.log(JSON.stringify(args.slice(1))); process.exit(); };",
@@ -80,6 +80,15 @@ test("the command restarts an agent with a sized heap, unless the user has chose
   expect(restartsWith([], args, "--v8-pool-size=2")).toEqual([flag, "LINK", ...args]);
   expect(restartsWith(["--max-old-space-size=300"], args)).toBeUndefined();
   expect(restartsWith([], ["version"])).toBeUndefined();
+});
+
+test.each(["steppe.js", "installed.js"])("%s refuses an old Node, and says which one it needs", (name) => {
+  for (const version of ["20.20.2", "26.9.0"]) {
+    write({ "old.cjs": `Object.defineProperty(process.versions, "node", { value: "${version}" });` });
+    const args = [`--require=${join(root, "old.cjs")}`, bin(name), "version"];
+    const { status, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" });
+    expect([status, stderr]).toEqual([1, expect.stringContaining("needs Node.js 26.15 or newer")]);
+  }
 });
 
 test("an agent that was restarted for its threads alone is not restarted again", () => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { tableLines } from "../src/text-table.js";
 
@@ -62,9 +62,9 @@ describe("a table", () => {
     expect(shown(rows, 40)).toContain("report/dispatch-1700000000-1a2b3c4d");
   });
 
-  test("holds every character of every cell, and fits where a column has six characters", () => {
+  test("holds every character of every cell, and fits where a column has six characters", async () => {
     const text = fc.stringMatching(/^[a-z0-9./ -]{0,40}$/);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(text, text, text), { minLength: 1, maxLength: 5 }),
         fc.integer({ min: 22, max: 140 }),

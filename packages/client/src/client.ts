@@ -4,7 +4,7 @@ import * as path from "node:path";
 
 import { createDrivers, describeDrivers } from "@steppe/drivers";
 import { ContainerCgroups, MemoryDirectories } from "@steppe/linux";
-import { type Clock, errorMessage, inBackground, type Logger, must, newGate, NS_PER_MS, sleep } from "@steppe/shared";
+import { type Clock, errorMessage, inBackground, type Logger, must, NS_PER_MS, sleep } from "@steppe/shared";
 import { isIngressAllocation, type Node, nodeToken, USAGE_SLOT_MS } from "@steppe/structs";
 
 import { NodeBackups, type NodeBackupsOptions } from "./backup/node-backups.js";
@@ -103,13 +103,13 @@ class NodeAgent implements Client {
   readonly ready: Promise<void>;
   readonly #options: ClientOptions;
   readonly #cgroups = new ContainerCgroups();
-  readonly #ready = newGate();
+  readonly #ready = Promise.withResolvers<void>();
   #parts: Parts | undefined;
   #stopped: Promise<void> | undefined;
 
   constructor(options: ClientOptions) {
     this.#options = options;
-    this.ready = this.#ready.opened;
+    this.ready = this.#ready.promise;
   }
 
   get started(): boolean {
@@ -168,7 +168,7 @@ class NodeAgent implements Client {
     // The servers return assignments only for a registered node.
     inBackground(
       parts.registration.ready.then(() => {
-        this.#ready.open();
+        this.#ready.resolve();
         parts.watch.start();
       }),
     );

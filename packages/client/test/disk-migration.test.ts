@@ -24,7 +24,7 @@ import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
 import { createJsonTransport } from "@steppe/api";
 import { chownTree, joinBytes } from "@steppe/linux";
 import { seededRandom, systemClock } from "@steppe/shared";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import * as tar from "tar";
 
 import { AllocationDirectory } from "../src/directory/allocation-directory.js";
@@ -120,7 +120,7 @@ describe("a disk as a stream", () => {
       .map((parts) => Buffer.from(parts.join(""), "latin1"))
       .filter((name) => `${name}` !== "..");
     const [source, arrived] = [from, to].map(({ shared }) => path.join(shared, "data/odd"));
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.uniqueArray(names, { minLength: 4, maxLength: 4, selector: (name) => name.toString("hex") }),
       async (all) => {
         const [directory, file, hardLink, softLink] = all;
@@ -140,6 +140,12 @@ describe("a disk as a stream", () => {
       },
     );
     await fc.assert(property, { numRuns: 30 });
+  });
+
+  test.each([0o664, 0o666, 0o2775, 0o4755])("keeps the mode %d of a file", async (mode) => {
+    await chmod(path.join(from.shared, "data/deep/file"), mode);
+    await unpackDisk(pack(), to, ["t"], forever);
+    expect((await lstat(path.join(to.shared, "data/deep/file"))).mode & 0o7777).toBe(mode);
   });
 
   test.each([0o1777, 0o2775, 0o700])("keeps the mode %d of a directory", async (mode) => {
@@ -168,13 +174,13 @@ describe("a disk as a stream", () => {
     await mkdir(path.join(evil, "t/secrets"), { recursive: true });
     await writeFile(path.join(evil, "t/secrets/token"), "mine");
     await symlink(target, path.join(evil, "alloc/data/way"));
-    const first = await tar.create({ cwd: evil, sync: true, noPax: true }, ["alloc/data/way", "t/secrets"]).read();
+    const first = Buffer.concat([...tar.createSync({ cwd: evil, noPax: true }, ["alloc/data/way", "t/secrets"])]);
     await rm(path.join(evil, "alloc/data/way"));
     await mkdir(path.join(evil, "alloc/data/way"));
     await writeFile(path.join(evil, "alloc/data/way/file"), "mine");
-    const second = tar.create({ cwd: evil, sync: true }, ["alloc/data/way/file"]).read();
+    const second = Buffer.concat([...tar.createSync({ cwd: evil }, ["alloc/data/way/file"])]);
     // Without the two empty blocks at its end, an archive goes on with the next.
-    const both = Buffer.concat([(first as Buffer).subarray(0, -1024), second as Buffer]);
+    const both = Buffer.concat([first.subarray(0, -1024), second]);
     await unpackDisk(Readable.from([both]), to, ["t"], forever).catch(() => undefined);
     expect(await readdir(target)).toEqual([]);
     expect(await readdir(path.join(to.root, "t")).catch(() => [])).not.toContain("secrets");

@@ -3,7 +3,7 @@ import * as path from "node:path";
 
 import { describe, expect, test } from "@jest/globals";
 import { textOfBytes } from "@steppe/template";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { parseVariables } from "../src/hooks/templates/env-file.js";
 import { withShared } from "../../../test/support/prerequisite.js";
@@ -39,9 +39,9 @@ describe("variables from a template", () => {
     expect(() => parseVariables(text)).toThrow('variables:2,3: this byte is not UTF-8: 0xE9 ("é" in Windows-1252)');
   });
 
-  test("what JSON writes is read as it was", () => {
+  test("what JSON writes is read as it was", async () => {
     const shown = fc.string({ unit: "grapheme" }).filter((text) => !/\p{Surrogate}/u.test(text));
-    fc.assert(
+    await fc.assert(
       fc.property(shown, (text) => {
         const json = JSON.stringify(text).replaceAll("\x7f", "");
         expect(parseVariables(`A=${json}`)).toEqual({ A: JSON.parse(json) as string });

@@ -1,6 +1,6 @@
 import { expect, test } from "@jest/globals";
 import { parseTemplate } from "@steppe/template";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { parseVariables } from "../src/hooks/templates/env-file.js";
 import { render } from "../src/hooks/templates/render.js";
@@ -23,10 +23,10 @@ test.each([
   "{{ .v.Value | sprig_quote }}",
   "{{ $quoted := toJSON .v }}{{ $quoted }}",
   "{{ .v.Value | base64Encode | base64Decode }}",
-])("any value arrives whole through A=%s, and comments stay comments", (action) => {
+])("any value arrives whole through A=%s, and comments stay comments", async (action) => {
   const values = fc.string({ unit: fc.constantFrom(..."an#'\"\\ \t\r\n=$é🔥") }).filter((text) => !text.endsWith("\n"));
   const body = `# it's {{ .v }}\nA=${action} # note\nURL=u:${action}@host`;
-  fc.assert(
+  await fc.assert(
     fc.property(values, (A) => void expect(variables(body, A)).toEqual({ A, URL: `u:${A}@host` })),
     { numRuns: 40 },
   );

@@ -18,7 +18,7 @@ export function recordingLogger(): { logger: Logger; lines: string[] } {
 
 const stores: StateStore[] = [];
 
-/** A node agent's journal, closed with the directories: Node 26 takes a file that nobody closes for an error. */
+/** A node agent's journal, closed with the directories: Node takes a file that nobody closes for an error. */
 export async function openStore(directory: string): Promise<StateStore> {
   const store = await StateStore.open(directory, quietLogger);
   stores.push(store);

@@ -1,6 +1,6 @@
 import { expect, test } from "@jest/globals";
 import { attributeText } from "@steppe/structs/devices";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { smiReport } from "../../../test/support/containers/nvidia-smi.js";
 import { customResources } from "../src/fingerprint/custom-resources.js";
@@ -63,10 +63,10 @@ test("the MIG instances of a card take its place", () => {
   ]);
 });
 
-test("a report that is cut off and followed by anything yields only whole cards", () => {
+test("a report that is cut off and followed by anything yields only whole cards", async () => {
   const report = smiReport([CARD, { id: "GPU-b", minor: 4 }]);
   const whole = parseGpus(report, "");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(report.length), fc.string(), (length, rest) => {
       const gpus = parseGpus(`${report.slice(0, length)}\n${rest}`, rest);
       expect(gpus).toEqual(whole.slice(0, report.slice(0, length).split("</gpu>").length - 1));

@@ -3,7 +3,7 @@ import { mkdir, open, readdir, readFile, stat, writeFile } from "node:fs/promise
 import * as path from "node:path";
 
 import { afterEach, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { unpack } from "../src/hooks/artifacts/archives.js";
 import { expandSparseFiles } from "../src/hooks/artifacts/sparse-tar.js";
@@ -42,7 +42,7 @@ test.each(FORMATS)("a sparse file is unpacked whole: %s", async (format) => {
     [{ offsets: [3 * 2 ** 20], size: 0, name: "disk.img" }],
     [{ offsets: [], size: 9_000, name: LONG_NAME }],
   ];
-  const property = fc.asyncProperty(layout, async ({ offsets, size, name }) => {
+  const property = fc.property(layout, async ({ offsets, size, name }) => {
     const { archive, target, original } = await pack(format, offsets, size, name);
     await unpackTar(archive, target);
     expect((await readdir(target)).sort()).toEqual(["a", name, "z"]);
@@ -71,7 +71,7 @@ test("an entry of an unknown type fails the artifact", async () => {
 test.each(FORMATS)("a changed byte gives whole blocks or a clear error: %s", async (format) => {
   const { archive } = await pack(format, [5_000, 20_000], 30_000);
   const bytes = await readFile(archive);
-  const property = fc.asyncProperty(fc.nat(4_095), fc.constantFrom(0, 0x80, 10, 45, 49, 55), async (at, byte) => {
+  const property = fc.property(fc.nat(4_095), fc.constantFrom(0, 0x80, 10, 45, 49, 55), async (at, byte) => {
     await writeFile(archive, Buffer.from(bytes).fill(byte, at, at + 1));
     let length = 0;
     const read = async (): Promise<string> => {

@@ -4,7 +4,7 @@ import * as path from "node:path";
 import { afterEach, expect, test } from "@jest/globals";
 import { MemoryDirectories } from "@steppe/linux";
 import { parseChecked, withChecksum } from "@steppe/shared/checksum";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { readState, writeState } from "../src/state/state-file.js";
 import { TaskRecords } from "../src/state/task-records.js";
@@ -12,8 +12,8 @@ import { recordingLogger, removeTemporaryDirectories, temporaryDirectory } from 
 
 afterEach(removeTemporaryDirectories);
 
-test("a record is read back as it was written, and not at all after a bit has flipped", () => {
-  fc.assert(
+test("a record is read back as it was written, and not at all after a bit has flipped", async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), fc.nat(), fc.nat(7), (value, position, bit) => {
       const text = withChecksum({ value });
       expect(JSON.stringify(parseChecked(text))).toBe(JSON.stringify({ value }));

@@ -2,7 +2,7 @@ import { appendFile, readdir, stat } from "node:fs/promises";
 import * as path from "node:path";
 
 import { afterEach, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { LogTimes, readTimeMarks } from "../src/contract/log-times.js";
 import { LogWriter } from "../src/contract/log-writer.js";
@@ -29,7 +29,7 @@ test("a search finds the mark of any offset, and the one before it", async () =>
   const times = new LogTimes(directory, undefined);
   await times.append(0, marks);
   await times.close();
-  const property = fc.asyncProperty(fc.integer({ min: 1, max: 3000 }), async (at) => {
+  const property = fc.property(fc.integer({ min: 1, max: 3000 }), async (at) => {
     const page = await readTimeMarks(directory, 0, ({ offset }) => offset >= at * 3e8);
     const found = page.findIndex(({ offset }) => offset === marks[at - 1].offset);
     expect(page.slice(found, found + 2)).toEqual(marks.slice(at - 1, at + 1));

@@ -1,5 +1,3 @@
-import { groupBy } from "@steppe/shared";
-
 import type { Block, Body } from "./ast.js";
 import { fail } from "./errors.js";
 import { EvaluationBudget, evaluate, rootOf, type Scope } from "./evaluate.js";
@@ -39,7 +37,7 @@ function decodeBody(body: Body, scope: Scope): Record<string, unknown> {
       fail(value.range, "Variables not allowed", "Expected a value; strings must be in double quotes.");
     result.set(name, plainValue(evaluate(value, scope)));
   }
-  const byType = groupBy(body.blocks, (block) => block.type);
+  const byType = Map.groupBy(body.blocks, (block) => block.type);
   for (const [type, blocks] of byType) {
     const attribute = body.attributes.get(type);
     if (attribute !== undefined)
@@ -69,6 +67,6 @@ function decodeBlocks(blocks: readonly Block[], depth: number, scope: Scope): un
     const bodies = blocks.map((block) => decodeBody(block.body, scope));
     return bodies.length === 1 ? bodies[0] : bodies;
   }
-  const byLabel = groupBy(blocks, (block) => block.labels[depth] ?? "");
+  const byLabel = Map.groupBy(blocks, (block) => block.labels[depth] ?? "");
   return Object.fromEntries([...byLabel].map(([label, group]) => [label, decodeBlocks(group, depth + 1, scope)]));
 }

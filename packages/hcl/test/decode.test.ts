@@ -1,5 +1,5 @@
 import { describe, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { decodeHcl, HclError, parseJobFile } from "../src/index.js";
 
@@ -120,9 +120,9 @@ describe("errors", () => {
   });
 });
 
-test("in HCL 1, dotted names and blocks mean the same in a body and in an object", () => {
+test("in HCL 1, dotted names and blocks mean the same in a body and in an object", async () => {
   const name = fc.stringMatching(/^[a-e][a-z_]{0,3}(\.[a-z0-9][a-z0-9_-]{0,3}){0,3}$/);
-  fc.assert(
+  await fc.assert(
     fc.property(name, fc.array(name, { maxLength: 3 }), name, (type, labels, key) => {
       const block = `${[type, ...labels].join(" ")} { ${key} = 1 }`;
       const wanted = [type, ...labels, key].reduceRight((inner: unknown, outer) => ({ [outer]: inner }), 1);

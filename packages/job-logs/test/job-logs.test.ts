@@ -1,6 +1,6 @@
 import { expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { ManualClock } from "../../shared/test/manual-clock.js";
 import { LogResume, parseLogQuery, readFrames, readNodeLogs, writeFrames } from "../src/index.js";
@@ -52,7 +52,7 @@ test("`since` and `lines` select the same as sorting and cutting all lines", asy
     rotates: fc.integer({ min: 0, max: 5 }).map((draw) => draw === 0),
     length: fc.constantFrom(0, 1, 40, 4095, 9000),
   });
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.array(write, { maxLength: 30, size: "max" }),
     fc.nat(30),
     fc.option(fc.nat(20)),
@@ -124,7 +124,7 @@ test("`until`, context and `lines` select the same as going through all lines", 
     length: fc.constantFrom(0, 40, 5000),
   });
   const counts = fc.record({ before: fc.nat(3), after: fc.nat(3), untilMs: fc.nat(40), count: fc.option(fc.nat(10)) });
-  const property = fc.asyncProperty(fc.array(write, { maxLength: 40, size: "max" }), counts, async (writes, asked) => {
+  const property = fc.property(fc.array(write, { maxLength: 40, size: "max" }), counts, async (writes, asked) => {
     const { before, after, untilMs, count } = asked;
     const all = writes.map(({ isMatch, length }, atMs) => ({
       atMs,

@@ -7,7 +7,6 @@ import {
   withNewRoot,
 } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
-import { groupBy } from "@steppe/shared";
 import { ACL_BOOTSTRAP_KEY, type Change, copiedBootstrapIndex, type ReadView } from "@steppe/state";
 import { type Machine, MACHINE_ATTRIBUTE, MachineRole, type Node, TokenType } from "@steppe/structs";
 
@@ -133,7 +132,7 @@ export function nodesByMachine(view: Pick<ReadView, "scan" | "get">): Map<string
       seen.add((id = next));
     return id;
   };
-  return groupBy(view.scan("nodes"), (node) => presentID(node.Attributes?.[MACHINE_ATTRIBUTE] ?? ""));
+  return Map.groupBy(view.scan("nodes"), (node) => presentID(node.Attributes?.[MACHINE_ATTRIBUTE] ?? ""));
 }
 
 /** Makes a new root the active one, or creates the first. @throws `authorityChanged` */

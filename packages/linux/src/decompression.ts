@@ -1,9 +1,9 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { Readable, Transform } from "node:stream";
+import { Readable, type Transform } from "node:stream";
 import { text } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
-import { createGunzip } from "node:zlib";
+import { constants, createGunzip, createZstdDecompress } from "node:zlib";
 
 import { findPrograms } from "./programs.js";
 
@@ -11,6 +11,9 @@ export type Compression = "gz" | "bz2" | "xz" | "zst";
 
 /** More than the highest compression level needs. */
 const XZ_MEMORY_MAX = "512MiB";
+
+/** What `zstd --long=31` writes. Only the part of the window that has been filled takes memory. */
+const ZSTD_WINDOW_LOG_MAX = 31;
 
 const MAGIC_NUMBERS = [
   ["gz", "1f8b08"],
@@ -33,19 +36,8 @@ export const DECOMPRESSORS: Readonly<Record<Compression, (packed: Readable) => P
     const programs = await findPrograms(["xz"]);
     return Readable.from(typeof programs === "string" ? readXz(packed) : runXz(programs.xz, packed));
   },
-  zst: async (packed) => {
-    const { Decompress } = await import("fzstd");
-    const plain = new Transform({
-      transform(chunk: Buffer, _encoding, done) {
-        attempt(() => void decoder.push(chunk), done);
-      },
-      flush(done) {
-        attempt(() => void decoder.push(new Uint8Array(0), true), done);
-      },
-    });
-    const decoder: InstanceType<typeof Decompress> = new Decompress((chunk) => plain.push(chunk));
-    return chained(packed, plain);
-  },
+  zst: (packed) =>
+    chained(packed, createZstdDecompress({ params: { [constants.ZSTD_d_windowLogMax]: ZSTD_WINDOW_LOG_MAX } })),
 };
 
 /** Decompresses with the `xz` program, which supports every integrity check and filter. */
@@ -74,15 +66,6 @@ export async function* readXz(packed: Readable): AsyncGenerator<Uint8Array> {
   } catch (error) {
     const reason = "the archive is damaged, or needs the xz program: install the package xz-utils on this node";
     throw new Error(reason, { cause: error });
-  }
-}
-
-function attempt(act: () => void, done: (error?: Error) => void): void {
-  try {
-    act();
-    done();
-  } catch (error) {
-    done(error as Error);
   }
 }
 

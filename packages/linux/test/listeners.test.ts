@@ -4,7 +4,7 @@ import { type AddressInfo, connect, createServer, SocketAddress } from "node:net
 import { endianness } from "node:os";
 
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { parseListener, readListeners } from "../src/listeners.js";
 
@@ -38,8 +38,8 @@ function line(bytes: readonly number[], port: number, state: string): string {
 
 const bytesOf = (length: number) => fc.array(fc.nat(255), { minLength: length, maxLength: length });
 
-test("any IPv4 address and port is read back, also from an IPv6 socket", () => {
-  fc.assert(
+test("any IPv4 address and port is read back, also from an IPv6 socket", async () => {
+  await fc.assert(
     fc.property(bytesOf(4), fc.nat(65_535), fc.boolean(), (bytes, port, isMapped) => {
       const prefix = isMapped ? [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 255, 255] : [];
       const expected = { protocol: "tcp", address: bytes.join("."), port };
@@ -49,8 +49,8 @@ test("any IPv4 address and port is read back, also from an IPv6 socket", () => {
   );
 });
 
-test("any IPv6 address is read back in its usual form", () => {
-  fc.assert(
+test("any IPv6 address is read back in its usual form", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.oneof(fc.constant(0), fc.nat(0xfffe)), { minLength: 8, maxLength: 8 }), (groups) => {
       const written = groups.map((group) => group.toString(16)).join(":");
       const { address } = new SocketAddress({ address: written, family: "ipv6" });
@@ -60,6 +60,6 @@ test("any IPv6 address is read back in its usual form", () => {
   );
 });
 
-test("any other line is no listener", () => {
-  fc.assert(fc.property(fc.string(), (text) => parseListener(text, "tcp") === undefined));
+test("any other line is no listener", async () => {
+  await fc.assert(fc.property(fc.string(), (text) => parseListener(text, "tcp") === undefined));
 });

@@ -3,7 +3,7 @@ import * as os from "node:os";
 import * as path from "node:path";
 
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { containerParent, ContainerProcessLimits, limitProcesses } from "../src/process-limits.js";
 
@@ -19,9 +19,9 @@ test.each([
   expect(containerParent(memberships, "c0ffee", "/r")).toBe(expected);
 });
 
-test("a container's parent is always below the root", () => {
+test("a container's parent is always below the root", async () => {
   const names = fc.array(fc.constantFrom("..", "", "a", "c0ffee", "docker-c0ffee.scope"));
-  fc.assert(
+  await fc.assert(
     fc.property(names, (parts) => containerParent(`0::/${parts.join("/")}`, "c0ffee", "/r")?.startsWith("/r/") ?? true),
   );
 });

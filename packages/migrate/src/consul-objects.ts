@@ -1,5 +1,5 @@
 import { type AclToken, type Intention, MIRROR_CATALOG_NODE } from "@steppe/structs";
-import { groupBy, StatusError } from "@steppe/shared";
+import { StatusError } from "@steppe/shared";
 
 import { type ClusterApi, ignoring, mapConcurrently } from "./clusters.js";
 import { errors } from "./errors.js";
@@ -181,7 +181,7 @@ async function listConfigEntries(api: ClusterApi): Promise<Original[]> {
 /** Before version 1.9, intentions are no config entries. This makes the entries that later versions would have. */
 async function listOlderIntentions(api: ClusterApi): Promise<Original[]> {
   const all = await api.list<Intention>("/v1/connect/intentions");
-  const byDestination = groupBy(all, (intention) => intention.DestinationName);
+  const byDestination = Map.groupBy(all, (intention) => intention.DestinationName);
   return [...byDestination].map(([Name, intentions]) => {
     const Sources = intentions.map((one) => ({
       Name: one.SourceName,

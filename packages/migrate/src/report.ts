@@ -1,4 +1,4 @@
-import { firstNames, groupBy } from "@steppe/shared";
+import { firstNames } from "@steppe/shared";
 
 /** Where a migration shows its results and its progress. */
 export interface Output {
@@ -65,7 +65,7 @@ export class Report {
   linesOf(type: string): string[] {
     const notes = this.#notes.filter((note) => note.type === type);
     if (type !== "warning") return notes.map(({ title, name, text }) => `${title}, ${name}: ${text}`);
-    return [...groupBy(notes, ({ title, text }) => title + kindOfWarning(text)).values()].flatMap((group) => {
+    return [...Map.groupBy(notes, ({ title, text }) => title + kindOfWarning(text)).values()].flatMap((group) => {
       const [first] = group;
       if (first === undefined) return [];
       const names = [...new Set(group.map(({ name }) => name))];

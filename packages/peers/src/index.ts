@@ -68,7 +68,7 @@ export {
 export { FRAME_BYTES_MAX, FRAME_PAYLOAD } from "./rpc/frames.js";
 export { decodeMessage, encodeMessage } from "./rpc/message-codec.js";
 export { peerRequest, type PeerRequestHandler, routePeerRequests } from "./rpc/peer-requests.js";
-export { cameByRpcPort, serveConnection } from "./rpc/serve-connection.js";
+export { cameByRpcPort } from "./rpc/serve-connection.js";
 export { RpcTransport } from "./rpc/transport.js";
 export type { RpcHandlers } from "./rpc/types.js";
 export { AgentTls, certifiedNames, type ServerTls } from "./tls/agent-tls.js";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   ConfChangeTransition,
   ConfChangeType,
@@ -30,8 +30,8 @@ const v2 = fc
   .chain((change) => fc.option(context).map((extra): ConfChange => ({ ...change, ...extra })));
 
 describe("the encoding of a change", () => {
-  test("gives back what was put in", () => {
-    fc.assert(
+  test("gives back what was put in", async () => {
+    await fc.assert(
       fc.property(fc.oneof(v1, v2), (change) => {
         const type = change.version === 1 ? EntryType.confChange : EntryType.confChangeV2;
         expect(decodeConfChange(type, encodeConfChange(change))).toEqual(change);
@@ -43,9 +43,9 @@ describe("the encoding of a change", () => {
     expect(encodeConfChange(leaveJointChange).byteLength).toBe(0);
   });
 
-  test("is refused where it is damaged", () => {
+  test("is refused where it is damaged", async () => {
     const damaged = fc.tuple(fc.constantFrom(EntryType.confChange, EntryType.confChangeV2), fc.uint8Array());
-    fc.assert(
+    await fc.assert(
       fc.property(damaged, ([type, bytes]) => {
         try {
           decodeConfChange(type, bytes);
@@ -58,8 +58,8 @@ describe("the encoding of a change", () => {
 });
 
 describe("membership changes", () => {
-  test("reach by way of a joint configuration what single steps reach, and never break an invariant", () => {
-    fc.assert(
+  test("reach by way of a joint configuration what single steps reach, and never break an invariant", async () => {
+    await fc.assert(
       fc.property(fc.array(single, { minLength: 1, maxLength: 8 }), (changes) => {
         const stepwise = new Tracker(10, Infinity);
         const joint = new Tracker(10, Infinity);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   jointCommittedIndex,
   jointVoteResult,
@@ -12,8 +12,8 @@ const voters = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { maxLength: 7 }).
 const indexes = fc.array(fc.nat(20), { minLength: 10, maxLength: 10 });
 
 describe("a majority", () => {
-  test("commits the largest index that more than half have", () => {
-    fc.assert(
+  test("commits the largest index that more than half have", async () => {
+    await fc.assert(
       fc.property(voters, indexes, (ids, acknowledged) => {
         const index = majorityCommittedIndex(ids, (id) => acknowledged[id]!);
         const have = (at: number): number => ids.filter((id) => acknowledged[id]! >= at).length;
@@ -23,8 +23,8 @@ describe("a majority", () => {
     );
   });
 
-  test("is won, lost or open, as the missing votes allow", () => {
-    fc.assert(
+  test("is won, lost or open, as the missing votes allow", async () => {
+    await fc.assert(
       fc.property(
         voters,
         fc.array(fc.constantFrom(true, false, undefined), { minLength: 10, maxLength: 10 }),
@@ -42,8 +42,8 @@ describe("a majority", () => {
 });
 
 describe("a joint quorum", () => {
-  test("needs both halves, and with one empty half only the other", () => {
-    fc.assert(
+  test("needs both halves, and with one empty half only the other", async () => {
+    await fc.assert(
       fc.property(voters, voters, indexes, (incoming, outgoing, acknowledged) => {
         const of = (id: number): number => acknowledged[id]!;
         const each = [majorityCommittedIndex(incoming, of), majorityCommittedIndex(outgoing, of)];

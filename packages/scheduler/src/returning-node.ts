@@ -1,5 +1,4 @@
 // What a node keeps when it returns after the servers have given it up. Its tasks usually still run, or have finished.
-import { groupBy } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
@@ -59,14 +58,14 @@ export function keptByReturningNode(view: ReadView, node: Node, described: Node)
     budget?.take(amounts);
     return true;
   };
-  const byJob = groupBy(lostWithNode(view, node), ({ Namespace, JobID }) => jobKey(Namespace, JobID));
+  const byJob = Map.groupBy(lostWithNode(view, node), ({ Namespace, JobID }) => jobKey(Namespace, JobID));
   return [...byJob].flatMap(([key, lost]) => {
     const job = view.get("jobs", key);
     if (!job || job.Stop) return [];
     const allocs = view.byIndex("allocations", "byJob", key);
     // A replacement that was cancelled before this outage has replaced nothing.
     const current = allocs.filter((alloc) => !serverTerminal(alloc) || alloc.AllocModifyIndex >= sinceIndex);
-    const byName = groupBy(current, ({ Name }) => Name);
+    const byName = Map.groupBy(current, ({ Name }) => Name);
     const successors = (alloc: Allocation): Allocation[] =>
       (byName.get(alloc.Name) ?? []).filter((other) => replaces(other, alloc));
     const hasReplacement = (alloc: Allocation): boolean => !successors(alloc).every(terminalStatus);
@@ -91,7 +90,7 @@ export function keptByReturningNode(view: ReadView, node: Node, described: Node)
 function completeGroups(job: Job, allocs: readonly Allocation[]): Set<string> {
   const runs = (alloc: Allocation): boolean =>
     alloc.ClientStatus === AllocClientStatus.running && !serverTerminal(alloc) && !isCanary(alloc);
-  const running = groupBy(allocs.filter(runs), ({ TaskGroup }) => TaskGroup);
+  const running = Map.groupBy(allocs.filter(runs), ({ TaskGroup }) => TaskGroup);
   const complete = job.TaskGroups.filter(
     (group) => areInterchangeable(job, group) && new Set(running.get(group.Name)?.map(nameIndex)).size >= group.Count,
   );

@@ -1,4 +1,3 @@
-import { groupBy } from "@steppe/shared";
 import { approvedCount, approvedVersion, countBehindCanaries, type ReadView } from "@steppe/state";
 import {
   type Allocation,
@@ -111,7 +110,7 @@ function regroupedStandIns(
 }
 
 export function groupAllocations(allocs: readonly Allocation[]): Map<string, Allocation[]> {
-  return groupBy(allocs, presentGroup);
+  return Map.groupBy(allocs, presentGroup);
 }
 
 function* reconcile(

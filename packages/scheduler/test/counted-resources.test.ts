@@ -1,6 +1,6 @@
 import { expect, test } from "@jest/globals";
 import { singlePorts, validateJob } from "@steppe/structs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { makeJob, makeNode, TestState } from "./fixtures.js";
 
@@ -57,8 +57,8 @@ test.each(["dongle", "constructor"])("no node has the resource %s", (name) => {
   expect(failure?.DimensionExhausted).toEqual({ [`resource: ${name}`]: 1 });
 });
 
-test("ranges of ports never overlap, and stay within the node's dynamic ports", () => {
-  fc.assert(
+test("ranges of ports never overlap, and stay within the node's dynamic ports", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 1, max: 30 }), { minLength: 1, maxLength: 8 }), (counts) => {
       const state = cluster({ MinDynamicPort: 20_000, MaxDynamicPort: 20_099 });
       const jobs = counts.map((Count, at) => withPorts(`job${at}`, { Label: "range", Count }));

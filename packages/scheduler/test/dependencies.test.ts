@@ -1,6 +1,6 @@
 import { describe, expect, test } from "@jest/globals";
 import type { Allocation, Job } from "@steppe/structs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { makeJob, TestState } from "./fixtures.js";
 
 type Dependencies = readonly Record<string, string>[];
@@ -147,10 +147,10 @@ describe("a group that waits for another job", () => {
   });
 });
 
-test("whatever happens, nothing starts before what it waits for, and all of it starts in the end", () => {
+test("whatever happens, nothing starts before what it waits for, and all of it starts in the end", async () => {
   const edges = fc.array(fc.tuple(fc.nat(5), fc.nat(5)), { maxLength: 10 });
   const order = fc.shuffledSubarray([0, 1, 2, 3, 4, 5], { minLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(edges, order, fc.constantFrom("started", "healthy"), (pairs, registrations, Condition) => {
       const state = cluster();
       const needs = (i: number): number[] => pairs.filter(([from, to]) => from === i && to < i).map(([, to]) => to);

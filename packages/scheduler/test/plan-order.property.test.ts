@@ -1,7 +1,7 @@
 import { expect, test } from "@jest/globals";
 import { seededRandom } from "@steppe/shared";
 import { type Node, terminalStatus } from "@steppe/structs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { planFits, type SchedulerResult, type UsageCache } from "../src/index.js";
 import { groupDemand, NodeUsage, heldResources } from "../src/nodes/resources.js";
 import { makeJob, makeNode, TestState } from "./fixtures.js";
@@ -63,9 +63,9 @@ function clusterOf(seed: number, nodes: number): TestState {
   return state;
 }
 
-test("plans made on one snapshot over-commit no node, in whatever order they are applied", () => {
+test("plans made on one snapshot over-commit no node, in whatever order they are applied", async () => {
   const order = fc.array(fc.double({ min: 0, max: 1, noNaN: true }), { minLength: 6, maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(jobSpec, { minLength: 2, maxLength: 6 }), order, fc.nat(), (specs, keys, seed) => {
       const state = clusterOf(seed, 3);
       const usages = state.usages();
@@ -86,8 +86,8 @@ test("plans made on one snapshot over-commit no node, in whatever order they are
   );
 });
 
-test("a node has a shortage of something exactly where a group does not fit", () => {
-  fc.assert(
+test("a node has a shortage of something exactly where a group does not fit", async () => {
+  await fc.assert(
     fc.property(jobSpec, fc.array(jobSpec, { maxLength: 4 }), fc.nat(), (spec, others, seed) => {
       const state = clusterOf(seed, 1);
       others.forEach((other, i) => state.settle(state.register(jobOf(other, i))));

@@ -10,7 +10,7 @@ import {
   type QuotaResources,
   terminalStatus,
 } from "@steppe/structs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { QuotaBudget } from "../src/index.js";
 import { makeJob, TestState } from "./fixtures.js";
 
@@ -114,7 +114,7 @@ describe("a namespace with a quota", () => {
   });
 });
 
-test("whatever happens, a quota's usage is what a count of all rows comes to, and never above its limit", () => {
+test("whatever happens, a quota's usage is what a count of all rows comes to, and never above its limit", async () => {
   const step = fc.oneof(
     fc.record({
       kind: fc.constant("job" as const),
@@ -125,7 +125,7 @@ test("whatever happens, a quota's usage is what a count of all rows comes to, an
     fc.record({ kind: fc.constant("end" as const), alloc: fc.nat(20), status: fc.constantFrom("complete", "failed") }),
     fc.record({ kind: fc.constant("collect" as const) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 15 }), fc.integer({ min: 100, max: 900 }), (steps, CPU) => {
       const state = cluster({ CPU });
       for (const each of steps) {

@@ -1,5 +1,5 @@
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { planRebalance } from "../src/rebalance.js";
 import { makeJob, TestState } from "./fixtures.js";
@@ -28,8 +28,8 @@ function plan(state: TestState) {
   for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value;
 }
 
-test("a plan evens a group out with the fewest moves", () => {
-  fc.assert(
+test("a plan evens a group out with the fewest moves", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(7), { minLength: 2, maxLength: 5 }), (counts) => {
       const { Moves } = plan(crowded(counts).state);
       const after = counts.map((count, at) => {

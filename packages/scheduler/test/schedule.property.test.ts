@@ -1,7 +1,7 @@
 import { describe, expect, test } from "@jest/globals";
 import type { Allocation, Job, Node } from "@steppe/structs";
 import { terminalStatus } from "@steppe/structs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { constraintHolds } from "../src/index.js";
 import { makeJob, makeNode, TestState } from "./fixtures.js";
 
@@ -77,8 +77,8 @@ function checkConstraints(state: TestState, job: Job): void {
 }
 
 describe("whatever happens", () => {
-  test("nodes are not over-committed, constraints hold, counts are met or explained, and a second look changes nothing", () => {
-    fc.assert(
+  test("nodes are not over-committed, constraints hold, counts are met or explained, and a second look changes nothing", async () => {
+    await fc.assert(
       fc.property(
         fc.array(nodeSpec, { minLength: 1, maxLength: 8 }),
         fc.array(step, { minLength: 1, maxLength: 8 }),

@@ -1,7 +1,7 @@
 import { expect, test } from "@jest/globals";
 import type { Allocation, Node } from "@steppe/structs";
 import { terminalStatus } from "@steppe/structs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { heldResources, NodeUsage } from "../src/nodes/resources.js";
 import { UsageCache, UsageMap } from "../src/nodes/usage.js";
 import { makeJob, TestState } from "./fixtures.js";
@@ -60,10 +60,10 @@ test("what is in use is read anew for another view, unless somebody tells of eac
   expect(reads).toBe(4);
 });
 
-test("whatever views are looked at after whatever changes, nobody is given what another view shows", () => {
+test("whatever views are looked at after whatever changes, nobody is given what another view shows", async () => {
   const change = fc.record({ alloc: fc.nat(3), status: fc.constantFrom("running", "complete", "failed", "pending") });
   const look = fc.record({ age: fc.nat(3) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.oneof(change, look), { maxLength: 40 }), (steps) => {
       const { state, node, allocs } = setUp(4);
       const cache = state.usages();

@@ -12,13 +12,6 @@ export const compareTexts = (a: string, b: string): number => (a < b ? -1 : a ==
 export const isRecord = (value: unknown): value is Record<string, unknown> =>
   typeof value === "object" && value !== null && !Array.isArray(value);
 
-/** `Map.groupBy`, which Node 20 lacks. */
-export function groupBy<Key, Item>(items: Iterable<Item>, keyOf: (item: Item) => Key): Map<Key, Item[]> {
-  const groups = new Map<Key, Item[]>();
-  for (const item of items) appendTo(groups, keyOf(item), item);
-  return groups;
-}
-
 /** The first `count` names, and how many more there are. */
 export const firstNames = (names: readonly string[], count: number): string =>
   names.slice(0, count).join(", ") + (names.length > count ? ` and ${names.length - count} more` : "");

@@ -17,13 +17,12 @@ export {
 export { ClockJumps, MonotonicDeadline, WALL_CLOCK_CHECK_MS } from "./clock-jumps.js";
 export { SLOT_MS, slotStart } from "./time-slots.js";
 export { parseTimestampMs } from "./timestamps.js";
-export { appendTo, compareTexts, firstNames, groupBy, isRecord } from "./collections.js";
+export { appendTo, compareTexts, firstNames, isRecord } from "./collections.js";
 export { formatDuration, parseDuration } from "./duration.js";
 export { inBackground, onBackgroundError } from "./error-boundary.js";
 export { defineErrors, errorMessage, isDiskFull, StatusError, SteppeError } from "./errors.js";
 export { isUUID, type Random, seededRandom, shuffle, systemRandom } from "./random.js";
 export { EventLoopSlices, EVENT_LOOP_BUDGET_MS, runToCompletion, yieldToEventLoop } from "./event-loop-slices.js";
-export { type Gate, newGate } from "./gate.js";
 export { Glob, matchesGlob } from "./glob.js";
 export { KeyedMutex, KeyedSemaphore, Mutex, mutexesOf, Semaphore } from "./mutex.js";
 export { namespaceFlag } from "./namespace-flag.js";

@@ -1,11 +1,11 @@
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { PendingMap } from "../src/pending-map.js";
 
-test("behaves like a Map", () => {
+test("behaves like a Map", async () => {
   const step = fc.tuple(fc.constantFrom("set", "set", "delete", "clear"), fc.nat(5), fc.string());
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step), (steps) => {
       const [pending, model] = [new PendingMap<string>(), new Map<number, string>()];
       for (const [operation, id, value] of steps) {

@@ -1,5 +1,5 @@
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { decodeText } from "../src/text.js";
 
@@ -28,8 +28,8 @@ test("a replacement character that the text itself has is no fault; the place is
   expect(() => decodeText(bytes, "x")).toThrow('x:2,3: this byte is not UTF-8: 0xE9 ("é" in Windows-1252)');
 });
 
-test("nothing is replaced in silence", () => {
-  fc.assert(
+test("nothing is replaced in silence", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
       let text: string;
       try {

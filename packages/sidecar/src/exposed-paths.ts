@@ -14,7 +14,7 @@ export function exposedServer(paths: readonly ExposedPath[]): Server {
   const find = (url = ""): ExposedPath | undefined => paths.find(({ path }) => path === url.split("?", 1)[0]);
   if (paths.some(({ protocol }) => protocol === "http2")) {
     const server = http2.createServer({ settings: { maxConcurrentStreams: 100 } }).setTimeout(IDLE_TIMEOUT_MS);
-    return server.on("stream", (stream, headers) => {
+    return server.on("stream", (stream: http2.ServerHttp2Stream, headers: http2.IncomingHttpHeaders) => {
       const exposed = find(headers[":path"]);
       stream.on("error", ignoreError);
       if (exposed) forwardStream(stream, headers, exposed);

@@ -2,7 +2,7 @@ import { SocketAddress } from "node:net";
 
 import { expect, test } from "@jest/globals";
 import dns from "dns-packet";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { answerIngressQuery } from "../src/ingress-records.js";
 
@@ -12,9 +12,9 @@ const resolve = (type: string, name: string, instances = "", rotation = 0) =>
 const canonical = (address: string) =>
   new SocketAddress({ address, family: address.includes(":") ? "ipv6" : "ipv4" }).address;
 
-test("a route's record leads to its instance's address and port", () => {
+test("a route's record leads to its instance's address and port", async () => {
   const addresses = fc.oneof(fc.ipV4(), fc.ipV6().map(canonical));
-  fc.assert(
+  await fc.assert(
     fc.property(addresses, fc.integer({ min: 1, max: 65535 }), (address, port) => {
       const [record] = resolve("SRV", "Shop.example", `${address.includes(":") ? `[${address}]` : address}:${port}`);
       const found = ["A", "AAAA"].flatMap((type) => resolve(type, record.target)).map(canonical);

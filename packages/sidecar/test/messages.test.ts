@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { PassThrough } from "node:stream";
 
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { readMessages, sendMessage } from "../src/messages.js";
 import { serviceOf } from "../src/peer-identity.js";
@@ -10,7 +10,7 @@ import { serviceOf } from "../src/peer-identity.js";
 test("messages arrive as they were sent, however their bytes are split", async () => {
   const messages = fc.array(fc.record({ watch: fc.array(fc.string({ unit: "binary" })) }, { noNullPrototype: true }));
   await fc.assert(
-    fc.asyncProperty(messages, fc.integer({ min: 1, max: 50 }), async (sent, size) => {
+    fc.property(messages, fc.integer({ min: 1, max: 50 }), async (sent, size) => {
       const [wire, stream, received] = [new PassThrough(), new PassThrough(), [] as object[]];
       for (const message of sent) sendMessage(wire, message);
       const bytes = Buffer.concat(await wire.end().toArray());
@@ -33,9 +33,9 @@ test.each([
   expect((await once(stream, "error"))[0].message).toBe(message);
 });
 
-test("a certificate names a service only by one URI of the own trust domain", () => {
+test("a certificate names a service only by one URI of the own trust domain", async () => {
   const uri = (service: string, domain = "a.consul") => `URI:spiffe://${domain}/ns/default/dc/dc1/svc/${service}`;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: "grapheme", minLength: 1 }), (name) => {
       expect(serviceOf(`DNS:x, ${uri(encodeURIComponent(name))}`, "a.consul")).toBe(name);
     }),

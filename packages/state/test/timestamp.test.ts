@@ -1,11 +1,11 @@
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { formatTimestamp } from "../src/index.js";
 
-test("prints what Date prints, without trailing zeros", () => {
+test("prints what Date prints, without trailing zeros", async () => {
   const lowest = Date.UTC(1, 0, 1);
   const highest = Date.UTC(9999, 11, 31);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: lowest, max: highest }), (timeMs) => {
       const expected = new Date(timeMs)
         .toISOString()

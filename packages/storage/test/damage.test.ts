@@ -2,7 +2,7 @@ import { cp, mkdir, readdir, readFile, rm, stat, truncate, writeFile } from "nod
 import { join } from "node:path";
 
 import { describe, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Level } from "level";
 
 import { isDamage } from "../src/errors.js";
@@ -130,9 +130,9 @@ describe("the totals of the rows", () => {
       expect((await read(path)).rows).toHaveLength(2);
     }));
 
-  test("depend only on the rows that remain", () => {
+  test("depend only on the rows that remain", async () => {
     const write = fc.tuple(fc.constantFrom("a", "b", "c", "d"), fc.option(fc.string()));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(write), (writes) => {
         const [running, fresh] = [new RowChecksums(), new RowChecksums()];
         for (const [name, value] of writes) running.set("t", name, value);

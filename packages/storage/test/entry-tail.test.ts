@@ -1,5 +1,5 @@
 import { describe, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Entry, EntryType } from "raft-ts";
 
 import { EntryTail } from "../src/entry-tail.js";
@@ -12,7 +12,7 @@ const entry = (index: number, size = 8): Entry => ({
 });
 
 describe("EntryTail", () => {
-  test("behaves as an array that forgets its front", () => {
+  test("behaves as an array that forgets its front", async () => {
     const action = fc.oneof(
       { weight: 6, arbitrary: fc.record({ do: fc.constant("push" as const), count: fc.integer({ min: 1, max: 60 }) }) },
       {
@@ -21,7 +21,7 @@ describe("EntryTail", () => {
       },
       { weight: 2, arbitrary: fc.record({ do: fc.constant("drop" as const), count: fc.integer({ min: 0, max: 90 }) }) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(action, { maxLength: 60 }), (actions) => {
         const tail = new EntryTail(136 * 50, 1);
         let next = 1;

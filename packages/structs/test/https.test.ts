@@ -1,5 +1,5 @@
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { canonicalDomain, canonicalizeJob, domainProblem, domainsOf, routesOf, validateJob } from "../src/index.js";
 
@@ -69,9 +69,9 @@ test("the group gets a shutdown delay, unless it sets one", () => {
   expect(delays).toEqual([5e9, 0]);
 });
 
-test("an accepted domain is safe in paths and placeholders, and stays the same when its job is sent back", () => {
+test("an accepted domain is safe in paths and placeholders, and stays the same when its job is sent back", async () => {
   const text = fc.string({ unit: fc.constantFrom(..."aZ09-..üß。{}/\\ %_\n") });
-  fc.assert(
+  await fc.assert(
     fc.property(text, (start) => {
       const domain = canonicalDomain(`${start}.example`);
       if (domainProblem(domain) !== undefined) return;

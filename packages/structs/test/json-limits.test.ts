@@ -1,12 +1,12 @@
 import { describe, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { JSON_DEPTH_MAX, parseUntrustedJson } from "../src/index.js";
 
 const nested = (depth: number): string => "[".repeat(depth) + "]".repeat(depth);
 
 describe("JSON from outside", () => {
-  test("is what JSON.parse makes of it", () => {
-    fc.assert(
+  test("is what JSON.parse makes of it", async () => {
+    await fc.assert(
       fc.property(fc.json(), (text) => expect(parseUntrustedJson(text)).toEqual(JSON.parse(text))),
       { seed: 1 },
     );

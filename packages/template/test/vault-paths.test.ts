@@ -1,5 +1,5 @@
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { parseTemplate, variableForVaultPath, vaultCalls, whyVaultIsNeeded } from "../src/index.js";
 
@@ -15,9 +15,9 @@ test.each([
   ["example.com/data/a b?version=0", "example~com/a~b"],
 ])("%s is the variable %s", (path, variable) => expect(variableForVaultPath(path)).toBe(variable));
 
-test("both shapes of any path are the same variable, whose characters are valid", () => {
+test("both shapes of any path are the same variable, whose characters are valid", async () => {
   const segment = fc.string({ minLength: 1 }).filter((text) => !/[/?]|^\s*$|^(meta)?data\s*$/.test(text));
-  fc.assert(
+  await fc.assert(
     fc.property(segment, segment, (mount, name) => {
       const variable = variableForVaultPath(`${mount}/data/${name}`);
       expect(variable).toBe(variableForVaultPath(`${mount}/${name}`));

@@ -3,7 +3,6 @@ import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
 import { expect, test } from "@jest/globals";
-import { stop, transform } from "esbuild";
 
 /** The examples as they are, run as people would. Needs the build. */
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
@@ -32,10 +31,7 @@ test("the README's: both allocations are there when it has waited for them", asy
     "await (await cluster.leader())",
     'console.log((await cluster.allocations("web")).length);\n$&',
   );
-  // Node 20 does not know `await using` yet.
-  const { code: script } = await transform(counted, { loader: "ts", format: "esm", target: "node20" });
-  await stop();
-  expect(await run(["--input-type=module", "--eval", script])).toEqual({ code: 0, text: "2\n" });
+  expect(await run(["--input-type=module-typescript", "--eval", counted])).toEqual({ code: 0, text: "2\n" });
 });
 
 test("the one for Express", async () => {

@@ -1,5 +1,5 @@
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { fromConsulPath, fromNomadPath } from "../src/foreign-paths.js";
 import { paths } from "../src/paths.js";
@@ -57,16 +57,16 @@ test.each([
   ["/dc1/constructor", undefined],
 ])("Consul's %s is %s", (theirs, ours) => expect(translate(fromConsulPath, theirs)).toBe(ours));
 
-test("Steppe's own addresses are not translated, and no address is translated twice", () => {
+test("Steppe's own addresses are not translated, and no address is translated twice", async () => {
   const words = ["jobs", "allocations", "exec", "variables", "var", "fs", "logs", "run", "a@b", "storage", "services"];
   const segment = fc.oneof(fc.constantFrom(...words), fc.string({ minLength: 1 }));
-  fc.assert(
+  await fc.assert(
     fc.property(segment, fc.stringMatching(/^[a-z0-9-]+$/), (name, namespace) => {
       for (const own of [paths.job(name, namespace, "services"), paths.variable(name, namespace)])
         expect(translate(fromNomadPath, `${own}?namespace=other`)).toBeUndefined();
     }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...words), fc.array(segment, { maxLength: 4 }), (area, rest) => {
       const ours = fromNomadPath([area, ...rest], new URLSearchParams({ namespace: "prod" }));
       expect(translate(fromNomadPath, ours ?? "")).toBeUndefined();

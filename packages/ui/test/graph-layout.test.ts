@@ -1,11 +1,11 @@
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { layOut } from "../src/pages/mesh/graph-layout.js";
 
 const NAMES = [..."abcdefg"];
 
-test("in any graph, no two services or passing edges share a place, and each edge joins its two ends", () => {
+test("in any graph, no two services or passing edges share a place, and each edge joins its two ends", async () => {
   const edge = fc.record({ Source: fc.constantFrom(...NAMES), Destination: fc.constantFrom(...NAMES) });
   const property = fc.property(fc.array(edge, { maxLength: 15 }), (edges) => {
     const { places, routes, rows } = layOut(NAMES, edges);
@@ -23,7 +23,7 @@ test("in any graph, no two services or passing edges share a place, and each edg
       expect(route.map(({ column }) => column - route[0].column)).toEqual([...route.keys()]);
     }
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test("without a cycle, every call points right", () => {

@@ -1,13 +1,13 @@
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { base64Of, bytesOf, folderOf, fromEditableText, hexDump, toEditableText } from "../src/data/key-value.js";
 
 const encode = (text: string) => new TextEncoder().encode(text);
 
-test("a value survives base64, and the editor unless it is refused as binary", () => {
+test("a value survives base64, and the editor unless it is refused as binary", async () => {
   const text = fc.string({ unit: fc.constantFrom("a", "é", "😀", "\n", "\r\n", "\r", "\t", "\0", "\ufeff") });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.uint8Array(), text.map(encode)), (value) => {
       expect([...bytesOf(base64Of(value))]).toEqual([...value]);
       const editable = toEditableText(value);

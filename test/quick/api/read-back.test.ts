@@ -1,7 +1,7 @@
 // test/release/api/read-back.test.ts compares the same objects with the real Nomad's.
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import { endpointEntries } from "@steppe/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { createBase, NOMAD_OBJECTS, readBack } from "../../support/peers/nomad-objects.js";
 import { startSingleAgent, type Target } from "../../support/peers/target.js";
@@ -18,7 +18,7 @@ const redacted = (value: object) =>
 
 test.each(Object.entries(NOMAD_OBJECTS))("a %s reads back as written, and can be emptied again", (_name, object) =>
   fc.assert(
-    fc.asyncProperty(fc.string({ unit: "grapheme", minLength: 1, maxLength: 20 }), async (text) => {
+    fc.property(fc.string({ unit: "grapheme", minLength: 1, maxLength: 20 }), async (text) => {
       const { minimal, full, emptied, rewritten, missing } = await readBack(steppe, object, text);
       expect(minimal).toMatchObject(object.required);
       expect(full).toMatchObject(redacted({ ...object.required, ...object.optional(text) }));

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { checkLinearizable, type Interval, type Model } from "../../support/nemesis/linearizability.js";
 
@@ -94,7 +94,7 @@ function bruteForce(operations: readonly Operation[], state: number, placed: Rea
   });
 }
 
-test("agrees with trying every order, on random histories", () => {
+test("agrees with trying every order, on random histories", async () => {
   const operation = fc
     .tuple(fc.boolean(), fc.nat(2), fc.nat(10), fc.nat(6), fc.nat(5))
     .map(([writes, value, calledAt, duration, luck]) => {
@@ -102,7 +102,7 @@ test("agrees with trying every order, on random histories", () => {
       return writes ? write(value, calledAt, answeredAt) : read(value, calledAt, answeredAt);
     });
   const seen = { true: 0, false: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(operation, { maxLength: 7 }), (operations) => {
       const expected = bruteForce(operations, 0, new Set());
       seen[`${expected}`]++;

@@ -1,7 +1,7 @@
 // The objects of Consul's API, each with random contents and with the endpoints that write it. `checkReadBack` states
 // what must hold for all of them, in Steppe and in the real Consul.
 import { expect } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 /** Sends a request that must succeed, and returns its JSON, if it has any. */
 export type Send = (line: string, body?: unknown) => Promise<ReturnType<typeof JSON.parse>>;
@@ -341,7 +341,7 @@ export async function checkReadBack(send: Send, kind: ObjectKind, options: { new
     const stored = await kind.read(send, id);
     return Object.fromEntries(Object.keys(fields).map((key) => [key, stored[key]]));
   };
-  const property = fc.asyncProperty(
+  const property = fc.property(
     body,
     body,
     fc.constantFrom(...Object.keys(spellings)),

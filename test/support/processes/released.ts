@@ -39,7 +39,7 @@ export async function buildReleased(commit: string, directory: string): Promise<
         outbase: source,
         outdir: join(directory, "packages", name, "dist"),
         format: "esm",
-        target: "node20",
+        target: "node26",
         logLevel: "error",
       });
     }),
@@ -48,6 +48,9 @@ export async function buildReleased(commit: string, directory: string): Promise<
   linkModules(directory, packages);
   return join(directory, "packages/cli/dist/process.js");
 }
+
+/** The releases use an API that today's version lacks. `fzstd`, too, is installed only for them. */
+const OLDER_LIBRARIES = new Map([["tar", "tar-7"]]);
 
 /** Its own packages, and those of others as they are installed here. */
 function linkModules(directory: string, packages: readonly string[]): void {
@@ -60,5 +63,6 @@ function linkModules(directory: string, packages: readonly string[]): void {
     if (existsSync(join(root, nested))) symlinkSync(join(root, nested), join(directory, nested));
   }
   for (const name of readdirSync(join(root, "node_modules")))
-    if (name !== "@steppe" && name !== "raft-ts") symlinkSync(join(root, "node_modules", name), join(modules, name));
+    if (name !== "@steppe" && name !== "raft-ts")
+      symlinkSync(join(root, "node_modules", OLDER_LIBRARIES.get(name) ?? name), join(modules, name));
 }

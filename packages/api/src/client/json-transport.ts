@@ -5,7 +5,7 @@ import type { Readable } from "node:stream";
 
 import { SteppeError, systemClock } from "@steppe/shared";
 
-import { destroyRequest, sendBody } from "./destroy-request.js";
+import { sendBody } from "./send-body.js";
 import { aborted, badAnswer, type RequestLine, timedOut, unexpectedResponse, unreachable } from "./errors.js";
 import { type PeerTls, ResumingAgent, withoutDelay } from "./peer-tls.js";
 import { type ResponseMeta, responseMeta } from "./query.js";
@@ -163,11 +163,11 @@ function openStream(open: Open, request: JsonRequest): Promise<ResponseStream> {
       incoming.on("error", (error) => reject(unreachable(line, error)));
       incoming.on("end", () => reject(unexpectedResponse(status, Buffer.concat(chunks).toString())));
     });
-    const onAbort = (): void => destroyRequest(outgoing, aborted(line));
+    const onAbort = (): void => void outgoing.destroy(aborted(line));
     signal?.addEventListener("abort", onAbort, { once: true });
     outgoing.on("close", () => signal?.removeEventListener("abort", onAbort));
     // The socket's idle timer restarts with every byte, so a long response has no overall limit.
-    outgoing.setTimeout(timeoutMs, () => destroyRequest(outgoing, timedOut(line, timeoutMs)));
+    outgoing.setTimeout(timeoutMs, () => outgoing.destroy(timedOut(line, timeoutMs)));
     outgoing.on("error", (error) => reject(error instanceof SteppeError ? error : unreachable(line, error)));
     if (request.upload) sendBody(request.upload, outgoing);
     else outgoing.end();

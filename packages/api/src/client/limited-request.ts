@@ -8,7 +8,7 @@ import { connectOptions, destinationOf, type DestinationRule } from "@steppe/sha
 import { HttpsProxyAgent } from "https-proxy-agent";
 
 import { addressForProxy, proxyAgent, proxyOf } from "./proxy.js";
-import { ignoreSocketError, sendBody } from "./destroy-request.js";
+import { sendBody } from "./send-body.js";
 
 const MIB = 1024 * 1024;
 
@@ -114,12 +114,7 @@ async function open(url: URL, request: LimitedRequest, deadlineMs: number): Prom
     if (idleTimeoutMs !== undefined) outgoing.setTimeout(idleTimeoutMs, () => timeOut(idleTimeoutMs));
     outgoing.on("response", (response) => resolve((incoming = response)));
     outgoing.on("error", reject);
-    const onAbort = (): void => ignoreSocketError(outgoing);
-    signal?.addEventListener("abort", onAbort);
-    outgoing.on("close", () => {
-      timer.clear();
-      signal?.removeEventListener("abort", onAbort);
-    });
+    outgoing.on("close", () => timer.clear());
     if (typeof body === "object") sendBody(body, outgoing);
     else outgoing.end(body);
   });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SteppeError } from "@steppe/shared";
 import { compileFilter } from "../../src/filter/filter.js";
 import { filterRowSchemas, type RowSchema } from "../../src/filter/row-schema.js";
@@ -407,7 +407,7 @@ describe("the filter as a whole", () => {
     );
   });
 
-  test("whatever the text, it throws nothing but SteppeError", () => {
+  test("whatever the text, it throws nothing but SteppeError", async () => {
     const words = [
       "ID",
       "Meta.a",
@@ -455,7 +455,7 @@ describe("the filter as a whole", () => {
       fc.string(),
       fc.array(fc.constantFrom(...words, ...symbols), { maxLength: 25 }).map((parts) => parts.join(" ")),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(text, (expression) => void evaluate(expression)),
       { numRuns: 2000 },
     );

@@ -1,5 +1,5 @@
 // Allocations on nodes that do not respond. Their tasks may still run, and no report of their end can be expected.
-import { groupBy, NS_PER_MS, NS_PER_SECOND } from "@steppe/shared";
+import { NS_PER_MS, NS_PER_SECOND } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
 import { isLostButMayRun, removalAdvice } from "@steppe/structs/disconnect-policy";
 import type { AllocationFacts } from "@steppe/structs/outcomes";
@@ -44,7 +44,7 @@ export async function findLostThatMayRun(
   const { api } = invocation;
   const lost = allocations.filter(({ ClientStatus }) => ClientStatus === AllocClientStatus.lost);
   const found: AllocationFacts[] = [];
-  for (const [id, ofNode] of groupBy(lost, ({ NodeID }) => NodeID)) {
+  for (const [id, ofNode] of Map.groupBy(lost, ({ NodeID }) => NodeID)) {
     const node = await findNode(invocation, id);
     if (node === undefined || (node !== "denied" && !isUnreachableNode(node))) continue;
     let isAssumed = false;

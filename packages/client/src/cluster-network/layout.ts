@@ -1,4 +1,3 @@
-import { groupBy } from "@steppe/shared";
 import {
   addressNumber,
   addressText,
@@ -39,7 +38,7 @@ export function layoutOf(entries: readonly NetworkEntry[], nodeId: string, previ
     .filter((entry) => entry.Kind === "group")
     .filter(({ Assigned }) => rangeContains(base.range, Assigned))
     .sort((a, b) => (a.Assigned < b.Assigned ? -1 : 1));
-  return { ...base, groups: groupBy(groups, ({ Namespace }) => Namespace) };
+  return { ...base, groups: Map.groupBy(groups, ({ Namespace }) => Namespace) };
 }
 
 function layoutWithoutGroups(common: readonly NetworkEntry[], nodeId: string): Omit<Layout, "groups"> | undefined {

@@ -1,5 +1,5 @@
-// Writes directories as a tar archive. `tar.create` hangs at a socket, throws from a callback among hard links, and
-// cannot open a file whose name is not UTF-8.
+// Writes directories as a tar archive. `tar.create` fails at a file that changes its size, and cannot open a file whose
+// name is not UTF-8.
 import { isUtf8 } from "node:buffer";
 import { createHash } from "node:crypto";
 import { constants, type Stats } from "node:fs";

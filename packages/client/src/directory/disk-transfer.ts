@@ -1,18 +1,23 @@
 import { chmod, lchown, mkdir, realpath, rename, symlink } from "node:fs/promises";
 import * as path from "node:path";
-import { finished, type Readable } from "node:stream";
+import { addAbortSignal, type Readable } from "node:stream";
 
 import { isWithin, joinBytes, joinInside, linuxErrors } from "@steppe/linux";
-import type { ReadEntry, Unpack } from "tar";
+import type { ReadEntry } from "tar";
 
 import { errors } from "../errors/index.js";
 import { type AllocationDirectory, exists } from "./allocation-directory.js";
 import { archiveTrees, rawNamesOf } from "./disk-archive.js";
 
+/** The umask and the extractor remove the other bits of a file's mode. */
+const USUAL_MODE_BITS = 0o755;
+
 /** An entry of the archive that needs more than the extractor does, and where that has put it. */
 interface Unfinished {
   readonly file: string;
   readonly entry: ReadEntry;
+  /** The extractor changes that of the entry. */
+  readonly mode: number | undefined;
 }
 
 /**
@@ -51,48 +56,37 @@ async function unpackInto(
   const tar = await import("tar");
   const wanted = partsOf(incoming, tasks);
   const unfinished: Unfinished[] = [];
-  const unpacking = tar.extract({
-    cwd: incoming.root,
-    strict: true,
-    // Only root can preserve the files' owners.
-    preserveOwner: process.getuid?.() === 0,
-    filter: (name, given) => {
-      const [file, entry] = [joinInside(incoming.root, name), given as ReadEntry];
-      if (!wanted.some((part) => isWithin(part, file))) return false;
-      const isPlainFile = entry.type === "File" && rawNamesOf(entry).name === undefined;
-      if (!isPlainFile && !wanted.includes(file)) unfinished.push({ file, entry });
-      return entry.type !== "SymbolicLink";
-    },
-  });
-  await extract(source, unpacking, signal);
+  const modes = new Map<string, number>();
+  const filter = (name: string, entry: ReadEntry): boolean => {
+    const file = joinInside(incoming.root, name);
+    if (!wanted.some((part) => isWithin(part, file))) return false;
+    const { type, mode = 0 } = entry;
+    if (type === "File" && (mode & ~USUAL_MODE_BITS) !== 0) modes.set(file, mode);
+    const isPlainFile = type === "File" && rawNamesOf(entry).name === undefined;
+    if (!isPlainFile && !wanted.includes(file)) unfinished.push({ file, entry, mode: entry.mode });
+    return type !== "SymbolicLink";
+  };
+  // Only root can preserve the files' owners.
+  const preserveOwner = process.getuid?.() === 0;
+  try {
+    const input = addAbortSignal(signal, source);
+    await tar.extract({ input, cwd: incoming.root, strict: true, preserveOwner, filter });
+  } catch (error) {
+    source.destroy();
+    throw signal.aborted ? errors.migrationAborted() : error;
+  }
+  // No symlink exists yet that `chmod` could follow.
+  for (const [file, mode] of modes) await chmod(file, mode);
   // A directory's contents come first, while it still has its temporary name.
   for (const one of unfinished.reverse()) await finish(one);
-}
-
-/** Pipes the archive into the extractor. Its "close" event is the only sign that every file has been written. */
-function extract(source: Readable, unpacking: Unpack, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const fail = (error: Error): void => {
-      source.destroy();
-      reject(error);
-    };
-    unpacking.on("close", resolve);
-    unpacking.on("error", fail);
-    // `finished` also reports a stream that failed before this listener was added.
-    finished(source, { writable: false }, (error) => error && fail(error));
-    const onAbort = (): void => fail(errors.migrationAborted());
-    if (signal.aborted) return onAbort();
-    signal.addEventListener("abort", onAbort, { once: true });
-    source.pipe(unpacking);
-  });
 }
 
 /**
  * Gives a directory its mode regardless of the umask, and a file its name. A task's symlinks can point anywhere, so
  * they are created only now, and no file is written through one.
  */
-async function finish({ file, entry }: Unfinished): Promise<void> {
-  const { type, mode, uid, gid, linkpath = "" } = entry;
+async function finish({ file, entry, mode }: Unfinished): Promise<void> {
+  const { type, uid, gid, linkpath = "" } = entry;
   const { name, target } = rawNamesOf(entry);
   const parent = path.dirname(file);
   await mkdir(parent, { recursive: true });

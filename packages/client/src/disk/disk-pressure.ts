@@ -2,7 +2,7 @@ import * as path from "node:path";
 import { crc32 } from "node:zlib";
 
 import { diskSpace, type DiskSpace, type DiskUnit, instantDiskSpace, locateFile, readMountTable } from "@steppe/linux";
-import { BACKGROUND, errorMessage, groupBy, inBackground, type Timer } from "@steppe/shared";
+import { BACKGROUND, errorMessage, inBackground, type Timer } from "@steppe/shared";
 
 import { diskLimits, reserveBytes } from "../config/disk-limits.js";
 import { DiskRelief, type ReliefOptions } from "./disk-relief.js";
@@ -93,7 +93,7 @@ export class DiskPressure {
 
   /** Does not wait for what the checks do, which can take seconds. */
   async #check(): Promise<void> {
-    for (const [directory, reliefs] of groupBy(this.#reliefs, ({ disk }) => disk.directory)) {
+    for (const [directory, reliefs] of Map.groupBy(this.#reliefs, ({ disk }) => disk.directory)) {
       const space = this.#instantReads.get(directory)?.() ?? (await diskSpace(directory));
       for (const relief of reliefs) {
         const wasLow = relief.isLow;

@@ -2,7 +2,6 @@
 import { networkInterfaces } from "node:os";
 
 import { isContainerBridge } from "@steppe/linux";
-import { groupBy } from "@steppe/shared";
 import { addressesIn } from "@steppe/shared/destinations";
 
 import { type Family, familyOf, saveRules } from "../network/iptables.js";
@@ -104,7 +103,7 @@ export function dependsOnDestination(saved: string, ownAddresses: readonly strin
 
 /** The rules of a chain and of those that it leads to, without those of Steppe. */
 function rulesFrom(first: string, table: string): string[] {
-  const byChain = groupBy(table.match(/^-A (?!STEPPE-).*/gm) ?? [], (rule) => rule.split(" ", 2)[1]);
+  const byChain = Map.groupBy(table.match(/^-A (?!STEPPE-).*/gm) ?? [], (rule) => rule.split(" ", 2)[1]);
   const reached = new Set<string | undefined>([first]);
   for (const chain of reached) for (const rule of byChain.get(chain) ?? []) reached.add(/ -[jg] (\S+)/.exec(rule)?.[1]);
   return [...reached].flatMap((chain) => byChain.get(chain) ?? []);

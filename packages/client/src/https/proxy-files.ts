@@ -1,7 +1,6 @@
 import { createHash } from "node:crypto";
 import { isIP } from "node:net";
 
-import { groupBy } from "@steppe/shared";
 import {
   type IngressCertificates,
   type IngressInstance,
@@ -69,7 +68,7 @@ const NO_COMMON_INSTANCES = `${STATUS_ADDRESSES.unavailable}:0`;
 
 /** The routes that have the same instances now, and so probably belong to one service. They share one lookup. */
 export function routeSetsOf(routes: IngressRoutes): string[][] {
-  const byAddresses = groupBy([...addressesByRoute(routes)], ([, addresses]) => addresses.toSorted().join());
+  const byAddresses = Map.groupBy([...addressesByRoute(routes)], ([, addresses]) => addresses.toSorted().join());
   const sets = [...byAddresses.values()].map((entries) => entries.map(([route]) => route).sort());
   return sets.filter(({ length }) => length >= SET_ROUTES_MIN);
 }

@@ -1,5 +1,4 @@
 // The handlers of Caddy's configuration that take a request to an instance.
-import { groupBy } from "@steppe/shared";
 import { INGRESS_DIRECTORY, splitRoute } from "@steppe/structs";
 
 import { FILES, routeName, routeSetName } from "./proxy-files.js";
@@ -115,7 +114,7 @@ function pathRoutes(routes: readonly string[]): object[] {
     .toSorted()
     .map(splitRoute)
     .filter(({ path }) => path !== "");
-  return [...groupBy(withPaths, ({ domain }) => domain)].map(([domain, ofDomain]) => {
+  return [...Map.groupBy(withPaths, ({ domain }) => domain)].map(([domain, ofDomain]) => {
     const byPath = ofDomain.map(({ path }) => ({
       match: [{ path: [path, `${path}/*`] }],
       handle: [{ handler: "vars", route: routeName(domain + path) }],

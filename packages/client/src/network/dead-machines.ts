@@ -1,5 +1,4 @@
 import { probeMachine } from "@steppe/probes";
-import { groupBy } from "@steppe/shared";
 
 /** An instance on a node that has stopped sending heartbeats. */
 export interface Suspect {
@@ -16,7 +15,7 @@ export interface Suspect {
  * machine still serves while its agent is away, or while only the servers cannot reach it.
  */
 export async function findDeadAddresses(suspects: readonly Suspect[], timeoutMs: number): Promise<string[]> {
-  const probes = [...groupBy(suspects, ({ host, port }) => `${host} ${port}`).values()].map(async (alike) => {
+  const probes = [...Map.groupBy(suspects, ({ host, port }) => `${host} ${port}`).values()].map(async (alike) => {
     const [first] = alike;
     if (!first || alike.some(({ isKnownDead }) => isKnownDead)) return alike;
     return (await probeMachine(first.host, first.port, timeoutMs)) ? [] : alike;

@@ -1,16 +1,7 @@
 import { existsSync } from "node:fs";
 import { rm, writeFile } from "node:fs/promises";
 
-import {
-  BACKGROUND,
-  type Clock,
-  errorMessage,
-  groupBy,
-  inBackground,
-  type Logger,
-  sleep,
-  type Timer,
-} from "@steppe/shared";
+import { BACKGROUND, type Clock, errorMessage, inBackground, type Logger, sleep, type Timer } from "@steppe/shared";
 
 import {
   addressesOf,
@@ -207,7 +198,7 @@ export class FirewallWatch {
   async #repair(damaged: readonly Damage[], failures: unknown[]): Promise<void> {
     const { plugins, networks, logger } = this.#options;
     const remaining: Damage[] = [];
-    for (const [first, ...others] of groupBy(damaged, sharedChainsKey).values()) {
+    for (const [first, ...others] of Map.groupBy(damaged, sharedChainsKey).values()) {
       remaining.push(...others);
       if (!first || !(await this.#runPlugins(first, failures))) continue;
       const current = new Map(networks());

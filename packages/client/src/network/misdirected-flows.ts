@@ -1,8 +1,6 @@
 // A connection keeps the target that its first packet got, also after the rule for that has been deleted.
 import { isIPv6 } from "node:net";
 
-import { groupBy } from "@steppe/shared";
-
 import { addressesOf, type RecordedNetwork } from "./attachment.js";
 import { familyOf } from "./iptables.js";
 import { readLocalAddresses } from "./local-addresses.js";
@@ -19,7 +17,7 @@ export async function deleteMisdirectedFlows(
   records: readonly RecordedNetwork[],
 ): Promise<void> {
   const rules = [...deletedRules.join("\n").matchAll(PORT_RULE)];
-  for (const [target, ranges] of groupBy(rules, ([, , , address = ""]) => address)) {
+  for (const [target, ranges] of Map.groupBy(rules, ([, , , address = ""]) => address)) {
     // The cluster network translates its virtual addresses to the same targets.
     const isLocal = await readLocalAddresses(familyOf(target));
     const holder = records.find(({ result }) => addressesOf(result ?? {}).includes(target))?.attachment;

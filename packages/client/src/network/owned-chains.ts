@@ -2,8 +2,6 @@
 import { createHash } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 
-import { groupBy } from "@steppe/shared";
-
 import { changeRules, type Family, rulesByChain, saveRules, tableOf } from "./iptables.js";
 
 /** Rules by chain. A rule is a line of `iptables-save` without `-A CHAIN`. */
@@ -114,7 +112,9 @@ export function chainByAddress(
   ];
   const sorted = rulesByAddress.toSorted(([a], [b]) => (a < b ? -1 : 1));
   if (sorted.length <= UNSPLIT_ADDRESSES_MAX) return { [name]: rulesOf(sorted) };
-  const parts = [...groupBy(sorted, ([address]) => Number(address.split(".")[3]) % PARTS)].sort(([a], [b]) => a - b);
+  const parts = [...Map.groupBy(sorted, ([address]) => Number(address.split(".")[3]) % PARTS)].sort(
+    ([a], [b]) => a - b,
+  );
   return {
     [name]: [...parts.map(([bits]) => `${match} 0.0.0.${bits}/0.0.0.${PARTS - 1} -g ${name}-${bits}`), ...otherwise],
     ...Object.fromEntries(parts.map(([bits, part]) => [`${name}-${bits}`, rulesOf(part)])),

@@ -2,7 +2,6 @@
 import { isIPv6 } from "node:net";
 
 import type { Listener } from "@steppe/linux";
-import { groupBy } from "@steppe/shared";
 
 import type { PortMapping } from "./attachment.js";
 
@@ -19,7 +18,7 @@ function overlaps({ protocol, hostIP }: PortMapping, listener: Listener): boolea
 }
 
 export function findConflicts(mappings: readonly PortMapping[], listeners: readonly Listener[]): PortConflict[] {
-  const byPort = groupBy(listeners, ({ port }) => port);
+  const byPort = Map.groupBy(listeners, ({ port }) => port);
   return mappings.flatMap((mapping) =>
     (byPort.get(mapping.hostPort) ?? [])
       .filter((listener) => overlaps(mapping, listener))

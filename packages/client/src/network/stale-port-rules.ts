@@ -7,7 +7,6 @@ import * as path from "node:path";
 
 import { routedVeths } from "@steppe/linux";
 import { probeMachine } from "@steppe/probes";
-import { groupBy } from "@steppe/shared";
 
 import { addressesOf, CLUSTER_LIST_NAME, type NetworkList, type RecordedNetwork } from "./attachment.js";
 import { chainName } from "./firewall-rules.js";
@@ -36,7 +35,7 @@ const PROBE_TIMEOUT_MS = 600;
 /** The commands of `iptables-restore` that delete them, by the output of `iptables-save`. */
 export async function deletionsOfStalePorts(saved: string, known: KnownNetworks): Promise<string[]> {
   const lines = [...saved.matchAll(/^-A (?:CNI-HOSTPORT-DNAT .*-j )?(CNI-DN-\S+).*/gm)];
-  const deletions = [...groupBy(lines, ([, chain = ""]) => chain)].map(async ([chain, matches]) => {
+  const deletions = [...Map.groupBy(lines, ([, chain = ""]) => chain)].map(async ([chain, matches]) => {
     const text = matches.map(([rule]) => rule).join("\n");
     const [, network, id] = OWNER.exec(text) ?? [];
     const targets = [...text.matchAll(TARGET)].map(([, port, address = ""]) => ({ hostPort: Number(port), address }));

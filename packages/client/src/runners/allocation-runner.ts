@@ -1,4 +1,4 @@
-import { errorMessage, inBackground, must, newGate, nowNs } from "@steppe/shared";
+import { errorMessage, inBackground, must, nowNs } from "@steppe/shared";
 import {
   type Allocation,
   AllocClientStatus,
@@ -53,7 +53,7 @@ export class AllocationRunner implements AllocationContext {
   /** Resolves when all tasks have exited and the hooks have stopped, or when the agent has detached from the tasks. */
   readonly done: Promise<void>;
   /** Opens when the agent knows which tasks of an earlier agent still run. */
-  readonly recovery = newGate();
+  readonly recovery = Promise.withResolvers<void>();
   readonly #context: RunnerContext;
   readonly #tasks: AllocationTasks;
   readonly #hooks: AllocationHooks;
@@ -72,7 +72,7 @@ export class AllocationRunner implements AllocationContext {
   #healthAfterStop: PresentHealth | undefined;
   #detached = false;
   #isDone = false;
-  readonly #done = newGate();
+  readonly #done = Promise.withResolvers<void>();
 
   constructor(context: RunnerContext, allocation: Allocation, stored?: StoredProgress) {
     const { clock, ordersRestarts } = context;
@@ -84,7 +84,7 @@ export class AllocationRunner implements AllocationContext {
     this.isRestored = stored !== undefined;
     this.#confirmed = !this.isRestored;
     this.directory = context.directoryOf?.(this.id) ?? new AllocationDirectory({ ...context, allocationId: this.id });
-    this.done = this.#done.opened;
+    this.done = this.#done.promise;
     this.#tasks = new AllocationTasks({
       group: () => this.#group,
       createTask: (options) => this.#createTask(options),
@@ -362,7 +362,7 @@ export class AllocationRunner implements AllocationContext {
       await this.#hooks.stop("finished");
     }
     this.#isDone = true;
-    this.#done.open();
+    this.#done.resolve();
   }
 
   #removeEvictedFiles(): Promise<void> {
@@ -375,7 +375,7 @@ export class AllocationRunner implements AllocationContext {
   #begin(): void {
     const { all } = this.#tasks;
     if (all.some((task) => task.recovering)) return;
-    this.recovery.open();
+    this.recovery.resolve();
     if (this.#begun || this.terminal || this.awaitsServers || this.#tasks.halted) return;
     this.#begun = true;
     this.#watchHealth();

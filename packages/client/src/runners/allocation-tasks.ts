@@ -1,4 +1,4 @@
-import { type Gate, must, newGate } from "@steppe/shared";
+import { must } from "@steppe/shared";
 import { isMeshSidecar, type Task, type TaskGroup, type TaskState, TaskStateName, wasCutShort } from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
@@ -38,7 +38,7 @@ const NEW_TASK: StoredTask = { state: NEW_TASK_STATE, handle: null, ended: false
 export class AllocationTasks {
   readonly runners = new Map<string, TaskRunner>();
   readonly #options: AllocationTasksOptions;
-  readonly #gates = new Map<TaskPhase, Gate>();
+  readonly #gates = new Map<TaskPhase, PromiseWithResolvers<void>>();
   #intention: StoredProgress["intention"];
   /** A task has ended in a way that ends the others. */
   #isEnding = false;
@@ -168,7 +168,7 @@ export class AllocationTasks {
       if (end) this.#recordFinishedWork(end);
     } else if (end) this.#killAll(end);
     if (this.#shutdown === "stopping") this.#stopForShutdown();
-    if (this.#mayStart) for (const phase of open) this.#gates.get(phase)?.open();
+    if (this.#mayStart) for (const phase of open) this.#gates.get(phase)?.resolve();
   }
 
   /**
@@ -201,9 +201,9 @@ export class AllocationTasks {
   #create(storedOf: (name: string) => StoredTask, isRestored: boolean): void {
     this.#gates.clear();
     for (const task of this.#options.group()?.Tasks ?? []) {
-      const gate = this.#gates.get(taskPhase(task)) ?? newGate();
+      const gate = this.#gates.get(taskPhase(task)) ?? Promise.withResolvers<void>();
       this.#gates.set(taskPhase(task), gate);
-      const options = { task, stored: storedOf(task.Name), isRestored, mayStart: gate.opened };
+      const options = { task, stored: storedOf(task.Name), isRestored, mayStart: gate.promise };
       this.runners.set(task.Name, this.#options.createTask(options));
     }
   }

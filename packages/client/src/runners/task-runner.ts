@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 
 import type { Driver, ExitResult, TaskHandle } from "@steppe/drivers";
-import { errorMessage, inBackground, newGate, NS_PER_MS, pause } from "@steppe/shared";
+import { errorMessage, inBackground, NS_PER_MS, pause } from "@steppe/shared";
 import {
   ENGINE_WAIT_EVENT,
   type RollingRestart,
@@ -46,7 +46,7 @@ export class TaskRunner {
   readonly #options: TaskRunnerOptions;
   readonly #restarts: RestartTracker;
   readonly #setup: TaskSetup;
-  readonly #delaySkipped = newGate();
+  readonly #delaySkipped = Promise.withResolvers<void>();
   #stored: StoredTask;
   #handle: TaskHandle | undefined;
   #recovering: boolean;
@@ -173,7 +173,7 @@ export class TaskRunner {
 
   /** Skips the shutdown delay, as `-no-shutdown-delay` requests. */
   skipShutdownDelay(): void {
-    this.#delaySkipped.open();
+    this.#delaySkipped.resolve();
   }
 
   /** Restarts a running task now, regardless of its restart policy. @throws `taskNotRunning` */
@@ -358,7 +358,7 @@ export class TaskRunner {
         isFinal: this.#stored.stopping === "kill",
         isHalted: () => this.#isHalted,
         shutdownDelayNs,
-        delaySkipped: this.#delaySkipped.opened,
+        delaySkipped: this.#delaySkipped.promise,
         killAt: this.#stored.killAt,
         onSignalled: (killAt) => this.#change({ killAt }),
         signal,

@@ -1,7 +1,7 @@
 import * as http from "node:http";
 import * as https from "node:https";
 
-import { destroyRequest, type JsonTransportOptions, splitAddress } from "@steppe/api";
+import { type JsonTransportOptions, splitAddress } from "@steppe/api";
 import { errorMessage } from "@steppe/shared";
 
 import { listenInDirectory } from "../directory/task-socket.js";
@@ -70,7 +70,7 @@ function forward(request: http.IncomingMessage, response: http.ServerResponse, o
   outgoing.on("error", (error) =>
     response.headersSent ? response.destroy() : refuse(502, `No answer from a server: ${error.message}`),
   );
-  const stopWatching = pool.watch(address, () => destroyRequest(outgoing, new Error(`${address} has gone silent`)));
+  const stopWatching = pool.watch(address, () => outgoing.destroy(new Error(`${address} has gone silent`)));
   response.on("close", () => {
     stopWatching();
     outgoing.destroy();

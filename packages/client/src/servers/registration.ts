@@ -3,11 +3,9 @@ import {
   Backoff,
   type Clock,
   errorMessage,
-  type Gate,
   inBackground,
   isDiskFull,
   type Logger,
-  newGate,
   NS_PER_MS,
   pause,
   type Random,
@@ -114,14 +112,14 @@ export class Registration {
   #ttlMs = DEFAULT_TTL_MS;
   #intervalMs: number | undefined;
   #rebalancedMs: number | undefined;
-  readonly #ready = newGate();
+  readonly #ready = Promise.withResolvers<void>();
   #listeners: Partial<RegistrationListeners> = {};
   #restoredAt: number | undefined;
   #missedIndex = 0;
   /** What the servers say about another agent with this node's ID, or "". */
   #duplicate = "";
   /** Set once the machine shuts down, and opened when the servers know that. */
-  #shutdownKnown: Gate | undefined;
+  #shutdownKnown: PromiseWithResolvers<void> | undefined;
   #loop: Promise<void> | undefined;
 
   constructor(
@@ -139,7 +137,7 @@ export class Registration {
     this.#random = options.random;
     this.#logger = options.logger;
     this.#retry = new Backoff({ minMs: 100, maxMs: 3_000, random: options.random });
-    this.ready = this.#ready.opened;
+    this.ready = this.#ready.promise;
   }
 
   listen(listeners: Partial<RegistrationListeners>): void {
@@ -210,9 +208,9 @@ export class Registration {
 
   /** Tells the servers that the machine shuts down. After `waitMs` it resolves, and keeps trying. */
   async announceShutdown(waitMs: number): Promise<void> {
-    const known = (this.#shutdownKnown = newGate());
+    const known = (this.#shutdownKnown = Promise.withResolvers<void>());
     this.renew();
-    await pause(this.#clock, waitMs, this.#stop.signal, known.opened);
+    await pause(this.#clock, waitMs, this.#stop.signal, known.promise);
   }
 
   /** Registers again at once. Call this if the servers do not know the node, or if its attributes have changed. */
@@ -246,7 +244,7 @@ export class Registration {
       // A leader that has stood still can answer a heartbeat and mark the node as down in the same moment.
       const wasMissed = silentMs > this.#ttlMs || this.#missedIndex !== missedIndex;
       if (!known || wasMissed) this.#listeners.onReconnect?.();
-      this.#ready.open();
+      this.#ready.resolve();
       this.#rebalance();
       if (this.#awaitsClusterId) return Math.min(CLUSTER_ID_WAIT_MS, this.#ttlMs * 0.4);
       // Two attempts fit into each TTL, and the jitter spreads out nodes that started together.
@@ -292,7 +290,7 @@ export class Registration {
     await this.#accept(await this.#registrations.send<NodeContactResponse>(request, body));
     // The servers do not have a change that was made during the request.
     this.#registered = renewals === this.#renewals;
-    if (this.#registered) this.#shutdownKnown?.open();
+    if (this.#registered) this.#shutdownKnown?.resolve();
     this.#logger.info("node registered", { node: node.ID });
   }
 

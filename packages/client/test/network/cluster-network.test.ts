@@ -4,7 +4,7 @@ import * as path from "node:path";
 import { afterEach, describe, expect, test } from "@jest/globals";
 import { seededRandom, systemClock, yieldToEventLoop } from "@steppe/shared";
 import { addressText, isClusterRange, type NetworkEntry, parseRange } from "@steppe/structs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { editClusterNames, writeHostLines } from "../../../drivers/src/contract/hosts-file.js";
 import { until } from "../../../../test/support/until.js";
@@ -30,8 +30,8 @@ const group = (name: string, last: number, more = {}): NetworkEntry => {
 
 afterEach(removeTemporaryDirectories);
 
-test("ranges are read as they are written, and only private ones of at least /20 can be the cluster's", () => {
-  fc.assert(
+test("ranges are read as they are written, and only private ones of at least /20 can be the cluster's", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 2 ** 32 - 1 }), fc.integer({ min: 0, max: 32 }), (first, bits) => {
       const size = 2 ** (32 - bits);
       expect(parseRange(`${addressText(first)}/${bits}`)).toEqual(first % size === 0 ? { first, size } : undefined);

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { describe, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { stringify } from "yaml";
 
 import { splitCommand } from "../../src/model/command.js";
@@ -29,7 +29,7 @@ function service(content, options) {
   return project.services.web;
 }
 
-const holds = (property): void => void fc.assert(property, { numRuns: 40 });
+const holds = (property): Promise<void> => fc.assert(property, { numRuns: 40 });
 const textOf = (...units) => fc.string({ unit: fc.constantFrom(...units), maxLength: 12 });
 const awkwardText = textOf(..."ab01 \t\n#$\\'\"{}:=-`();é", "${A}");
 
@@ -363,8 +363,8 @@ describe("limits", () => {
 });
 
 describe("properties", () => {
-  test("a text with doubled dollar signs survives YAML and interpolation", () => {
-    holds(
+  test("a text with doubled dollar signs survives YAML and interpolation", async () => {
+    await holds(
       fc.property(
         awkwardText,
         fc.constantFrom("PLAIN", "QUOTE_SINGLE", "QUOTE_DOUBLE", "BLOCK_LITERAL"),
@@ -376,8 +376,8 @@ describe("properties", () => {
     );
   });
 
-  test("an integer reads the same in each base", () => {
-    holds(
+  test("an integer reads the same in each base", async () => {
+    await holds(
       fc.property(fc.bigInt(0n, 2n ** 64n - 1n), (n) => {
         const forms = [`${n}`, `0x${n.toString(16)}`, `0${n.toString(8)}`, `0o${n.toString(8)}`, `0b${n.toString(2)}_`];
         for (const form of forms) expect(resolvePlainScalar(form).printed).toBe(`${n}`);
@@ -385,7 +385,7 @@ describe("properties", () => {
     );
   });
 
-  test("interpolation gives what a shell gives", () => {
+  test("interpolation gives what a shell gives", async () => {
     const name = fc.constantFrom("SET", "EMPTY", "UNSET");
     const { template } = fc.letrec((tie) => ({
       template: fc.array(tie("part"), { maxLength: 3 }).map((parts) => parts.join(".")),
@@ -396,7 +396,7 @@ describe("properties", () => {
         fc.tuple(name, fc.constantFrom("-", ":-", "+", ":+"), tie("template")).map((parts) => `\${${parts.join("")}}`),
       ),
     }));
-    const templates = fc.sample(template, 200);
+    const templates = await fc.sample(template, 200);
     const environment = { SET: "$SET}", EMPTY: "" };
     const printed = execFileSync("/bin/sh", ["-c", templates.map((t) => `echo "${t}"`).join("\n")], {
       env: environment,
@@ -405,8 +405,8 @@ describe("properties", () => {
     expect(`${command.join("\n")}\n`).toBe(printed.toString());
   });
 
-  test("a value survives each kind of quoting in an env file", () => {
-    holds(
+  test("a value survives each kind of quoting in an env file", async () => {
+    await holds(
       fc.property(awkwardText, (text) => {
         const single = text.replaceAll("\\", "");
         const line = text.replaceAll("\n", "");
@@ -419,24 +419,24 @@ describe("properties", () => {
     );
   });
 
-  test("words survive each kind of quoting in a command", () => {
+  test("words survive each kind of quoting in a command", async () => {
     const quotings = [
       (word) => `'${word.replaceAll("'", "'\\''")}'`,
       (word) => `"${word.replace(/["\\]/g, "\\$&")}"`,
       (word) => word.replace(/\W/g, "\\$&") || '""',
     ];
-    holds(
+    await holds(
       fc.property(fc.array(awkwardText, { maxLength: 4 }), (words) => {
         for (const quote of quotings) expect(splitCommand(words.map(quote).join(" \n"))).toEqual({ words });
       }),
     );
   });
 
-  test("the short and the long form of a port and of a mount are equal", () => {
+  test("the short and the long form of a port and of a mount are equal", async () => {
     const port = fc.integer({ min: 1, max: 65_535 });
     const address = fc.oneof(fc.ipV4(), fc.constantFrom("::", "::1", "2001:db8::7"));
     const path = textOf(..."ab. /é").map((rest) => `/dir${rest}`);
-    holds(
+    await holds(
       fc.property(address, port, port, path, path, fc.boolean(), (ip, published, target, source, at, readOnly) => {
         const read = (ports, volumes) =>
           service(web(`ports: [${JSON.stringify(ports)}]`, `volumes: [${JSON.stringify(volumes)}]`));
@@ -455,8 +455,8 @@ describe("properties", () => {
     );
   });
 
-  test("a size or a duration is the same in each unit", () => {
-    holds(
+  test("a size or a duration is the same in each unit", async () => {
+    await holds(
       fc.property(fc.nat(1000), (n) => {
         for (const size of [`${n}g`, `${n} GiB`, `${n * 1024}MB`, `${n / 1024}t`])
           expect(normalizeBytes(size)).toBe(`${n * 2 ** 30}`);
@@ -466,11 +466,11 @@ describe("properties", () => {
     );
   });
 
-  test("no value under any key, and no damage to a file, causes an exception", () => {
+  test("no value under any key, and no damage to a file, causes an exception", async () => {
     const keys = "ports volumes command env_file depends_on deploy build networks secrets extends ulimits extra_hosts";
     const key = fc.constantFrom(...keys.split(" "));
     const damage = textOf(..."[]{}:,-?&*!|>'\"%\n\t a\0", "<<: ", "---\n", "!reset ");
-    fc.assert(
+    await fc.assert(
       fc.property(key, fc.jsonValue({ maxDepth: 2 }), damage, (name, value, text) => {
         for (const content of [web(`${name}: ${JSON.stringify(value)}`), web(`${name}: ${text}`)])
           for (const { line } of load(content, { files: { ".env": text } }).problems) expect(line).toBeGreaterThan(0);

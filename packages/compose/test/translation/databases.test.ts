@@ -1,5 +1,5 @@
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { dataDirectoryOf } from "../../src/translation/databases.js";
 
@@ -54,11 +54,11 @@ test("an argument that no shell reads ends no command", () => {
   expect(directoryOf("redis", "redis-server --requirepass #a&b --dir /new")).toBe("/new");
 });
 
-test("the last line of a script decides, whatever comes before it", () => {
+test("the last line of a script decides, whatever comes before it", async () => {
   const pieces = fc.array(fc.constantFrom(..."$ { } :- = a a=$a$a # ; ' \n /start.sh postgres -D".split(" "), " "));
   const property = fc.property(pieces, (before) => {
     const script = `${before.join("")}\npostgres -D /new`;
     expect(directoryOf("postgres:15", "/start.sh", { "/start.sh": script })).toBe("/new");
   });
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
 });

@@ -6,7 +6,7 @@ import { dirname, join } from "node:path";
 
 import { describe, expect, test } from "@jest/globals";
 import { canonicalizeJob, decodeJob, validateJob } from "@steppe/structs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { knownImagesOf, loadProject, type Target, translateProject } from "../../src/index.js";
 import { Values } from "../../src/translation/values.js";
@@ -62,11 +62,11 @@ describe("values", () => {
     expect(shop({ WORD: "hunter2", RELEASE: "1" }, { key: "another" }).text).not.toBe(first.text);
   });
 
-  test("of any size come back whole from variables that the servers accept", () => {
+  test("of any size come back whole from variables that the servers accept", async () => {
     const texts = fc
       .tuple(fc.string({ unit: "binary" }), fc.constantFrom(1, 4000))
       .map(([text, times]) => text.repeat(times));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.string(), texts), { maxLength: 4 }), (entries) => {
         const values = new Values("shop", "web", "key");
         const references = entries.map(([name, text]) => values.hide(`x.${name}`, text));

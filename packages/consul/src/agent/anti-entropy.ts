@@ -1,4 +1,4 @@
-import { BACKGROUND, type Clock, errorMessage, groupBy, inBackground, type Logger, type Timer } from "@steppe/shared";
+import { BACKGROUND, type Clock, errorMessage, inBackground, type Logger, type Timer } from "@steppe/shared";
 import { type CatalogService, isJobService } from "@steppe/structs";
 
 import { CONSUL_SERVICE, SERF_HEALTH } from "../catalog-names.js";
@@ -213,7 +213,8 @@ function* split<Item>(items: readonly Item[], length: number): Generator<Item[]>
   for (let start = 0; start < items.length; start += length) yield items.slice(start, start + length);
 }
 
-const groupByService = (checks: readonly View[]): Map<unknown, View[]> => groupBy(checks, (one) => one["ServiceID"]);
+const groupByService = (checks: readonly View[]): Map<unknown, View[]> =>
+  Map.groupBy(checks, (one) => one["ServiceID"]);
 
 interface NodeServices {
   readonly Node: View;

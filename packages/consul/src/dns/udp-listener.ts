@@ -18,10 +18,6 @@ export interface UdpListenerOptions {
 const SOCKETS_MAX = 1024;
 const SCAN_INTERVAL_MS = 1000;
 
-/** `SO_REUSEPORT` shares a port only with processes of the same user. Node has it from version 22.12. */
-const [MAJOR = 0, MINOR = 0] = process.versions.node.split(".").map(Number);
-const SHARED_PORT = MAJOR > 23 || (MAJOR === 22 && MINOR >= 12) ? { reusePort: true } : { reuseAddr: true };
-
 /**
  * A UDP listener that responds from the address that the client sent to, as RFC 2181 4.1 requires. A wildcard socket
  * responds from the address that the route prefers, and Node has no `IP_PKTINFO`. So each address of the machine gets
@@ -55,7 +51,8 @@ export class UdpListener {
   }
 
   async #bind(address: string): Promise<Socket> {
-    const socket = createSocket({ type: isIPv6(address) ? "udp6" : "udp4", ...(this.#isWildcard && SHARED_PORT) });
+    // Unlike `SO_REUSEADDR`, `SO_REUSEPORT` shares a port only with processes of the same user.
+    const socket = createSocket({ type: isIPv6(address) ? "udp6" : "udp4", reusePort: this.#isWildcard });
     try {
       await once(socket.bind({ port: this.#options.port, address, exclusive: true }), "listening");
     } catch (error) {

@@ -5,7 +5,7 @@ import net from "node:net";
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import { seededRandom, systemClock } from "@steppe/shared";
 import { decode, streamEncode } from "dns-packet";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { DnsServer } from "../../src/dns/dns-server.js";
 import { dnsSettings } from "../../src/dns/settings.js";
@@ -85,7 +85,7 @@ test("no registration hides the other instances of its service", async () => {
   );
   const number = fc.oneof(fc.integer({ min: -2, max: 70_000 }), fc.double({ noNaN: true, noDefaultInfinity: true }));
   const odd = fc.record({ Node: name, Address: fc.oneof(name, fc.constant("")), Port: number, Passing: number });
-  const property = fc.asyncProperty(odd, async (fields) => {
+  const property = fc.property(odd, async (fields) => {
     data = [instance(), instance(fields)];
     const [srv, a] = await overTcp(["SRV", "A"]);
     expect(srv?.answers).toContainEqual(

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { CONFIG_ENTRY_SHAPES } from "../../src/mesh/config-entry-kinds.js";
 import { TestConsul } from "../fixture.js";
@@ -37,7 +37,7 @@ test("a configuration entry of an earlier version reads with canonical keys, or 
   ]);
 });
 
-test("any JSON in a configuration entry is refused with 400, or has a stable canonical form", () => {
+test("any JSON in a configuration entry is refused with 400, or has a stable canonical form", async () => {
   const key = fc.constantFrom("meta", "Expose", "paths", "config", "routes", "connect_timeout", "subsets", "__proto__");
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof(
@@ -57,7 +57,7 @@ test("any JSON in a configuration entry is refused with 400, or has a stable can
     }
     expect(JSON.stringify(shape(canonical, ""))).toBe(JSON.stringify(canonical));
   });
-  fc.assert(property, { numRuns: 1000 });
+  await fc.assert(property, { numRuns: 1000 });
 });
 
 test("a prepared query keeps its Targets, and fails over to them", async () => {

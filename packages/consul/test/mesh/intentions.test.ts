@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
 import { type Intention, type IntentionDecisions, parseServiceUri, serviceUri } from "@steppe/structs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { parseConfigEntry } from "../../src/handlers/mesh/config-entries.js";
 import { TestConsul } from "../fixture.js";
@@ -53,7 +53,7 @@ test("concurrent writes for one destination are all kept, and wake a waiting sid
 test("check, authorize and a sidecar's decisions all follow the most specific intention", async () => {
   const name = fc.constantFrom("a", "b", "*");
   const rules = fc.uniqueArray(fc.tuple(name, name, fc.boolean()), { selector: ([from, to]) => from + to });
-  const property = fc.asyncProperty(rules, async (given) => {
+  const property = fc.property(rules, async (given) => {
     for (const [from, to, allows] of given)
       await consul.json("PUT", exact(from, to), { Action: allows ? "allow" : "deny" });
     const decisions = await consul.json<IntentionDecisions>("GET", `${PATH}/decisions/a`);
@@ -75,10 +75,10 @@ test("check, authorize and a sidecar's decisions all follow the most specific in
   await fc.assert(property, { numRuns: 25 });
 });
 
-test("a service's URI gives back its parts, and no text makes the parser throw", () => {
+test("a service's URI gives back its parts, and no text makes the parser throw", async () => {
   const part = fc.string({ unit: "grapheme", minLength: 1 });
   const parts = fc.record({ trustDomain: fc.uuid(), datacenter: part, service: part });
-  fc.assert(fc.property(parts, (given) => expect(parseServiceUri(serviceUri(given))).toEqual(given)));
+  await fc.assert(fc.property(parts, (given) => expect(parseServiceUri(serviceUri(given))).toEqual(given)));
   for (const text of ["%", "a/b", ""])
     expect(parseServiceUri(`spiffe://t/ns/default/dc/d/svc/${text}`)).toBeUndefined();
 });

@@ -1,5 +1,5 @@
 import { readProcessStat } from "@steppe/linux";
-import { type Clock, errorMessage, type Logger, newGate, NS_PER_SECOND, sleep, type Timer } from "@steppe/shared";
+import { type Clock, errorMessage, type Logger, NS_PER_SECOND, sleep, type Timer } from "@steppe/shared";
 
 import type {
   ExecProcess,
@@ -54,8 +54,8 @@ export class ContainerHandle implements TaskHandle {
   readonly #options: HandleOptions;
   readonly #stop = new AbortController();
   readonly #exited: Promise<ExitResult>;
-  readonly #endWithoutEngine = newGate();
-  readonly endedWithoutEngine = this.#endWithoutEngine.opened;
+  readonly #endWithoutEngine = Promise.withResolvers<void>();
+  readonly endedWithoutEngine = this.#endWithoutEngine.promise;
   wasKilled = false;
   #stopRequest: Promise<void> | undefined;
   #image: ImageDetails | undefined;
@@ -216,7 +216,7 @@ export class ContainerHandle implements TaskHandle {
         logger.debug("the engine does not answer", { container: id, error: errorMessage(error) });
         if (await this.#hasEnded()) {
           if (this.wasKilled) return UNKNOWN_EXIT;
-          this.#endWithoutEngine.open();
+          this.#endWithoutEngine.resolve();
         }
         await sleep(clock, RETRY_MS);
       }

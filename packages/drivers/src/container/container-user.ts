@@ -1,6 +1,4 @@
 import { stat } from "node:fs/promises";
-import { pipeline } from "node:stream/promises";
-
 import type { TaskOwner } from "@steppe/linux";
 
 import { type Engine, engineStatus } from "../engine/engine.js";
@@ -28,19 +26,13 @@ export async function containerUser(engine: Engine, id: string): Promise<TaskOwn
 
 /** The rows of a container's passwd(5) or group(5). Empty if it has no such file. */
 async function readTable(engine: Engine, id: string, file: string): Promise<string[][]> {
-  const { Parser } = await import("tar");
-  const chunks: Buffer[] = [];
-  const parser = new Parser({
-    filter: (name, { size }) => `/etc/${name}` === file && size <= TABLE_BYTES_MAX,
-    onReadEntry: (entry) => void entry.on("data", (chunk: Buffer) => chunks.push(chunk)),
-  });
+  const { entries } = await import("tar");
+  let text = "";
   try {
-    await pipeline(await engine.stream({ path: `/containers/${id}/archive?path=${file}` }), parser);
+    for await (const entry of entries(await engine.stream({ path: `/containers/${id}/archive?path=${file}` })))
+      if (`/etc/${entry.path}` === file && entry.size <= TABLE_BYTES_MAX) text = await entry.text();
   } catch (error) {
     if (engineStatus(error) !== 404) throw error;
   }
-  return Buffer.concat(chunks)
-    .toString()
-    .split("\n")
-    .map((line) => line.split(":"));
+  return text.split("\n").map((line) => line.split(":"));
 }

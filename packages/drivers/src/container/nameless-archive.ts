@@ -4,7 +4,7 @@
 import * as path from "node:path";
 import { json } from "node:stream/consumers";
 
-import type { HeaderData, ReadEntry } from "tar";
+import type { EntryData, HeaderData, ParseEvent, Parser } from "tar";
 
 import { type Content, contentOf } from "./content-digests.js";
 
@@ -30,7 +30,6 @@ interface OciDescriptor {
 }
 
 const BLOCK_BYTES = 512;
-const GZIP_FIRST_BYTE = 0x1f;
 const LIST_BYTES_MAX = 1024 * 1024;
 const FILES_MAX = 100_000;
 const FILE_TYPES = ["File", "OldFile", "ContiguousFile"];
@@ -109,7 +108,7 @@ export async function filesIn(archive: AsyncIterable<Buffer>): Promise<ArchivedF
   return files;
 }
 
-async function* read(items: AsyncGenerator<ReadEntry | Buffer>, sizeBytes: number): AsyncGenerator<Buffer> {
+async function* read(items: AsyncGenerator<EntryData | Buffer>, sizeBytes: number): AsyncGenerator<Buffer> {
   for (let left = sizeBytes; left > 0;) {
     const chunk: unknown = (await items.next()).value;
     if (!Buffer.isBuffer(chunk) || chunk.length > left) throw new Error("the archive is truncated or damaged");
@@ -128,31 +127,30 @@ async function* encode(
   const named = { ...fields, path: `./${file}` };
   const header = Buffer.alloc(BLOCK_BYTES);
   const needsPax = new Header({ ...named, mode: 0o644, uid: 0, gid: 0, mtime: new Date(0) }).encode(header);
-  if (needsPax) yield new Pax(named).encode();
+  if (needsPax) yield Buffer.from(new Pax(named).encode());
   yield header;
   yield* content;
   yield Buffer.alloc((BLOCK_BYTES - (fields.size % BLOCK_BYTES)) % BLOCK_BYTES);
 }
 
 /** Yields each entry and then the chunks of its content. At most one chunk of the archive is held in memory. */
-async function* parse(archive: AsyncIterable<Buffer>): AsyncGenerator<ReadEntry | Buffer> {
+async function* parse(archive: AsyncIterable<Buffer>): AsyncGenerator<EntryData | Buffer> {
   const { Parser } = await import("tar");
-  const items: (ReadEntry | Buffer)[] = [];
-  const state = { started: false, damaged: false, complete: false };
-  const parser = new Parser({ strict: true, brotli: false, zstd: false });
-  parser.on("error", () => (state.damaged = true));
-  parser.on("eof", () => (state.complete = true));
-  parser.on("entry", (entry: ReadEntry) => {
-    items.push(entry);
-    entry.on("data", (chunk) => items.push(chunk));
-  });
+  const parser = new Parser({ strict: true });
   for await (const chunk of archive) {
-    // The parser would inflate a second layer of gzip without back-pressure.
-    if (!state.started && chunk[0] === GZIP_FIRST_BYTE) state.damaged = true;
-    else parser.write(chunk);
-    state.started = true;
-    if (state.damaged) throw new Error("the file is not a tar archive, or it is damaged");
-    yield* items.splice(0);
-    if (state.complete) return;
+    parser.push(chunk);
+    for (let event = nextEvent(parser); event; event = nextEvent(parser)) {
+      if (event.type === "end") return;
+      if (event.type === "entry" && !event.entry.ignore) yield event.entry;
+      else if (event.type === "body") yield event.data as Buffer;
+    }
+  }
+}
+
+function nextEvent(parser: Parser): ParseEvent | undefined {
+  try {
+    return parser.next();
+  } catch (error) {
+    throw new Error("the file is not a tar archive, or it is damaged", { cause: error });
   }
 }

@@ -1,7 +1,7 @@
 import { constants } from "node:os";
 
 import { openLog } from "@steppe/linux";
-import { BACKGROUND, type Clock, type Logger, newGate, type SteppeError, type Timer } from "@steppe/shared";
+import { BACKGROUND, type Clock, type Logger, type SteppeError, type Timer } from "@steppe/shared";
 
 import { ConfigReader } from "../config/config-reader.js";
 import { assertFields } from "../config/fields.js";
@@ -151,7 +151,7 @@ class MockHandle implements TaskHandle {
   ended = false;
   readonly #options: MockOptions;
   readonly #clock: Clock;
-  readonly #exit = newGate<ExitResult>();
+  readonly #exit = Promise.withResolvers<ExitResult>();
   #timer: Timer;
 
   constructor(options: MockOptions, clock: Clock, startedAtMs: number) {
@@ -189,11 +189,11 @@ class MockHandle implements TaskHandle {
     if (this.ended) return;
     this.ended = true;
     this.#timer.clear();
-    this.#exit.open(result);
+    this.#exit.resolve(result);
   }
 
   wait(): Promise<ExitResult> {
-    return this.#exit.opened;
+    return this.#exit.promise;
   }
 
   async kill(_signal: string, timeoutMs: number): Promise<void> {
@@ -201,7 +201,7 @@ class MockHandle implements TaskHandle {
     const result = { exitCode: 0, signal: 0, oomKilled: false };
     if (delayMs > 0) this.#clock.after(delayMs, () => this.#end(result), BACKGROUND);
     else this.#end(result);
-    await this.#exit.opened;
+    await this.#exit.promise;
   }
 
   signal(signal: string): Promise<void> {

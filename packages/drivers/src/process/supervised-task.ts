@@ -1,7 +1,7 @@
 import * as os from "node:os";
 
 import { type Cgroup, isAlive, isAliveSync, type ProcessIdentity } from "@steppe/linux";
-import { BACKGROUND, type Clock, inBackground, type Logger, newGate, type Timer } from "@steppe/shared";
+import { BACKGROUND, type Clock, inBackground, type Logger, type Timer } from "@steppe/shared";
 
 import type {
   ExecProcess,
@@ -86,7 +86,7 @@ class ExitWatcher {
   readonly #directory: string;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #exit = newGate<ExitResult>();
+  readonly #exit = Promise.withResolvers<ExitResult>();
   #timer: Timer | undefined;
   /** The supervisor as of the last poll. While it is alive, the files need not be read again. */
   #supervisor: ProcessIdentity | undefined;
@@ -100,7 +100,7 @@ class ExitWatcher {
     this.#directory = directory;
     this.#clock = clock;
     this.#logger = logger;
-    this.exited = this.#exit.opened;
+    this.exited = this.#exit.promise;
   }
 
   start(intervalMs: number, supervisor?: ProcessIdentity): void {
@@ -152,7 +152,7 @@ class ExitWatcher {
   #finish(result: ExitResult): void {
     if (this.#done) return;
     this.stop();
-    this.#exit.open(result);
+    this.#exit.resolve(result);
   }
 }
 

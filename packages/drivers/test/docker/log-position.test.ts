@@ -1,5 +1,5 @@
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { LogPosition, type StoredPosition } from "../../src/container/log-position.js";
 
@@ -18,8 +18,8 @@ function read(position: LogPosition, log: readonly Entry[]): string {
 /** Times go back and forth by up to two minutes; whole seconds, as podman has them, make many of them equal. */
 const logs = fc.array(fc.record({ second: fc.nat(20), text: fc.constantFrom("a\n", "b\n", "part") }), { minLength: 1 });
 
-test("each entry is taken once, in the log's order, wherever connections break and agents are replaced", () => {
-  fc.assert(
+test("each entry is taken once, in the log's order, wherever connections break and agents are replaced", async () => {
+  await fc.assert(
     fc.property(logs, fc.array(fc.nat(), { maxLength: 4 }), (rows, breaks) => {
       const log = rows.map(({ second, text }) => ({ time: new Date(1.8e12 + second * 6_000).toISOString(), text }));
       let position = new LogPosition();

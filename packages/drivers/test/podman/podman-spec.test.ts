@@ -1,6 +1,6 @@
 import { afterAll, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { assertFields } from "../../src/config/fields.js";
 import { containerRules } from "../../src/container/container-rules.js";
@@ -97,9 +97,9 @@ test("more swap than memory needs a setting of the node", () => {
   expect(events).toEqual(Array(2).fill(expect.stringContaining("allow_unlimited_swap")));
 });
 
-test("sizes have binary units, in any spelling", () => {
+test("sizes have binary units, in any spelling", async () => {
   const units = Object.entries({ "": 0, b: 0, k: 10, M: 20, mb: 20, GiB: 30 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 100_000 }), fc.constantFrom(...units), (amount, [unit, bits]) => {
       expect(spec({ shm_size: `${amount}${unit}` }).HostConfig.ShmSize).toBe(amount * 2 ** bits);
     }),

@@ -1,7 +1,7 @@
 import { realpath, symlink, writeFile } from "node:fs/promises";
 
 import { afterAll, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { divideMemory, qemuArguments } from "../../src/qemu/command-line.js";
 import { GuestFiles } from "../../src/qemu/guest-files.js";
@@ -64,7 +64,7 @@ test("the group's ports are forwarded from the node's address, or inside the gro
 
 test("the guest and QEMU together stay within the task's limit", async () => {
   const megabytes = fc.integer({ min: 128, max: 2 ** 20 });
-  fc.assert(
+  await fc.assert(
     fc.property(megabytes, fc.option(megabytes, { nil: 0 }), fc.boolean(), (memoryMB, memoryMaxMB, emulates) => {
       const { guestMB, cacheMB } = divideMemory({ ...resources, memoryMB, memoryMaxMB }, emulates);
       expect(guestMB + cacheMB + 64).toBeLessThan(Math.max(memoryMB, memoryMaxMB));
@@ -132,7 +132,7 @@ test("no combination of options brings in a path of the node", async () => {
   const key = fc.constantFrom("", "file=", "format=raw,file=", "romfile=", "splash=", "kernel=", "unix:", "user,tftp=");
   const start = fc.constantFrom("", "user,", "e1000,", "file=disk.img,", "file=disk.img,,", "id=a,");
   await fc.assert(
-    fc.asyncProperty(flag, start, key, async (name, before, option) => {
+    fc.property(flag, start, key, async (name, before, option) => {
       await expect(line({ args: [name, `${before}${option}${outside}/file`] })).rejects.toThrow();
     }),
   );

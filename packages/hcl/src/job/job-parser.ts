@@ -137,7 +137,7 @@ export class JobParser {
         "job" in reply ? resolve(reply.job) : reject(parserErrors.invalid({ text: reply.message })),
       );
     });
-    worker.on("error", (error) => {
+    worker.on("error", (error: Error) => {
       if (this.#worker !== worker) return;
       this.#worker = undefined;
       this.#settle((pending) => pending.reject(error));

@@ -3,7 +3,7 @@ import { neededRootKeys } from "@steppe/access";
 import { expiredSnapshots, listSnapshots, OWN_TAG, savedVolumesIn, saveManifest, STATE_FILE } from "@steppe/backup";
 import { fingerprintOf, originOf } from "@steppe/peers";
 import type { Repository } from "@steppe/server-context";
-import { errorMessage, groupBy, isDiskFull, must, mutexesOf, SteppeError } from "@steppe/shared";
+import { errorMessage, isDiskFull, must, mutexesOf, SteppeError } from "@steppe/shared";
 import { decode, isUnresponsiveNode, type SavedVolume, SavedVolumeSchema, STATE_SET } from "@steppe/structs";
 
 import { errors } from "./errors.js";
@@ -86,7 +86,7 @@ export async function saveVolumes(
   const saved = new Map<string, SavedVolume>();
   const Errors: string[] = [];
   const volumes = Transfers.flatMap(({ SourceID }) => state.get("hostVolumes", SourceID) ?? []);
-  for (const [nodeID, own] of groupBy(volumes, ({ NodeID }) => NodeID)) {
+  for (const [nodeID, own] of Map.groupBy(volumes, ({ NodeID }) => NodeID)) {
     try {
       const node = state.get("nodes", nodeID);
       if (!node || (isUnresponsiveNode(node) && !method)) throw errors.nodeSilent({ node: nodeNameOf(state, nodeID) });

@@ -1,6 +1,5 @@
 // The steps that fill new volumes, and take the old ones from their users.
 import { instanceAt, type ServerContext } from "@steppe/server-context";
-import { groupBy } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
 import {
   type Allocation,
@@ -58,7 +57,10 @@ export async function saveForMove(run: StepRun, method: "live" | "stopped"): Pro
 
 export async function fillVolumes(run: StepRun): Promise<StepResult> {
   const { Transfers, Kind } = run.row.Operation;
-  for (const [nodeID, Volumes] of groupBy(Transfers, (each) => volumeOf(run.context.state, each, "TargetID").NodeID)) {
+  for (const [nodeID, Volumes] of Map.groupBy(
+    Transfers,
+    (each) => volumeOf(run.context.state, each, "TargetID").NodeID,
+  )) {
     const { Errors } = await runTask(run, nodeID, { Kind: "fill", Volumes, ReadsBack: Kind === "verify" });
     if (Errors.length > 0) throw new Error(Errors.join("; "));
   }

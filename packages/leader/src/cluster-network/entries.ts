@@ -6,7 +6,6 @@ import {
   isLastResort,
   mayServeUntilReplaced,
 } from "@steppe/scheduler";
-import { groupBy } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
@@ -64,7 +63,7 @@ export function groupEntries(view: ReadView, Namespace: string, JobID: string): 
     .filter((alloc) => !clientTerminal(alloc) || alloc.ClientStatus === AllocClientStatus.lost)
     .filter(isInClusterNetwork);
   const live = liveOrLost.filter((alloc) => !clientTerminal(alloc));
-  const byGroup = groupBy(liveOrLost, ({ TaskGroup }) => TaskGroup);
+  const byGroup = Map.groupBy(liveOrLost, ({ TaskGroup }) => TaskGroup);
   // A parent never runs. Its children can queue and stay by the thousand, so they hold addresses only while they run.
   const holdsAddresses = job && (job.ParentID ? live.length > 0 : !isPeriodic(job) && !isParameterized(job));
   const declared = holdsAddresses ? job.TaskGroups.filter(clusterNetworkOf) : [];

@@ -1,5 +1,5 @@
 import { copiesOf, diskHolders, displacedCopies, findRegrouping, presentGroup } from "@steppe/scheduler";
-import { groupBy, NS_PER_MS } from "@steppe/shared";
+import { NS_PER_MS } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
@@ -39,7 +39,7 @@ export class CopyRecords {
       const regrouping = findRegrouping(view, job, allocs);
       const removed = regrouping?.isPromoted === false ? [...regrouping.removed] : [];
       const groups = [...job.TaskGroups, ...removed.flatMap(([name, version]) => findGroup(version, name) ?? [])];
-      const byGroup = groupBy(allocs, presentGroup);
+      const byGroup = Map.groupBy(allocs, presentGroup);
       ids = new Set(groups.flatMap((group) => neededIDs(view, job, group, byGroup.get(group.Name) ?? [], this.#nowMs)));
       this.#byJob.set(key, ids);
     }

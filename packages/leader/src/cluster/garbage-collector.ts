@@ -1,4 +1,4 @@
-import { type Clock, groupBy, Mutex, SteppeError, yieldToEventLoop } from "@steppe/shared";
+import { type Clock, Mutex, SteppeError, yieldToEventLoop } from "@steppe/shared";
 import {
   isUnusedCatalogIndex,
   jobFinished,
@@ -144,7 +144,8 @@ export class GarbageCollector implements Reconciler {
     // A second pass finds the parents of the jobs that were just deleted.
     if (deletedJobs.size > 0) await sweep("jobs", isGarbageJob, removeJobs, rememberJobs);
     const removeAllocations = (garbage: Allocation[], decidedAt: number): Promise<unknown> => {
-      const rows = [...groupBy(garbage, keyOfJob)].flatMap(([key, ofJob]) => (history?.needsRowsOf(key) ? [] : ofJob));
+      const byJob = Map.groupBy(garbage, keyOfJob);
+      const rows = [...byJob].flatMap(([key, ofJob]) => (history?.needsRowsOf(key) ? [] : ofJob));
       return propose("evalDelete", { evalIDs: [], allocIDs: idsOf(rows), decidedAt });
     };
     await sweep("allocations", isGarbageAllocation, removeAllocations, async (rows) => {

@@ -1,5 +1,5 @@
 import { hasRootKey } from "@steppe/access";
-import { groupBy, NS_PER_MS } from "@steppe/shared";
+import { NS_PER_MS } from "@steppe/shared";
 import { formatTimestamp, jobsWithDomain, type ReadView } from "@steppe/state";
 import { DomainState, type DomainStatus, INGRESS_KEY, type Job, routesOf, splitRoute } from "@steppe/structs";
 
@@ -34,7 +34,7 @@ export function orderObstacle(view: ReadView, nowMs: number): string | undefined
 
 /** The one account of a job's domains, for the API, the command line and the web interface. */
 export function domainStatuses(view: ReadView, job: Job, nowMs: number): DomainStatus[] {
-  const domains = groupBy(routesOf(job), (route) => splitRoute(route).domain);
+  const domains = Map.groupBy(routesOf(job), (route) => splitRoute(route).domain);
   if (domains.size === 0) return [];
   const directory = view.get("ingress", INGRESS_KEY)?.Directory ?? "";
   const [outage, obstacle] = [ingressProblem(view), orderObstacle(view, nowMs)];

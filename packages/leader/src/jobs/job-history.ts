@@ -1,4 +1,3 @@
-import { groupBy } from "@steppe/shared";
 import { COLLECTED_EVENTS_MAX, jobKey, newestEvents, runKey } from "@steppe/state";
 import {
   type Allocation,
@@ -77,7 +76,7 @@ export class JobHistory {
 
   async #keepEvents(sources: readonly EventSource[]): Promise<void> {
     const { state, propose } = this.#context;
-    const jobs = [...groupBy(sources, ({ key }) => key)].flatMap(([key, ofJob]) => {
+    const jobs = [...Map.groupBy(sources, ({ key }) => key)].flatMap(([key, ofJob]) => {
       const job = state.get("jobs", key);
       const events = ofJob.flatMap((source) => (source.jobCreateIndex === job?.CreateIndex ? source.events : []));
       if (!job || events.length === 0) return [];

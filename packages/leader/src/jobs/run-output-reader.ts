@@ -1,7 +1,7 @@
 import { encryptRunOutput } from "@steppe/access";
 import { bodyText, makeRequest } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
-import { errorMessage, groupBy, pause } from "@steppe/shared";
+import { errorMessage, pause } from "@steppe/shared";
 import { type Change, type ReadView, runKey, type RunOutputUpdate } from "@steppe/state";
 import { isUnreachableNode, type JobRunOutput, type Node, type RememberedRun, RunOutputStatus } from "@steppe/structs";
 
@@ -49,7 +49,7 @@ export class RunOutputReader implements Reconciler {
   async read(keys: readonly string[], silent = new Set<string>()): Promise<void> {
     const { state } = this.#context;
     const runs = keys.flatMap((key) => this.#pending(key) ?? []);
-    const byNode = groupBy(runs, ({ AllocID }) => state.get("allocations", AllocID)?.NodeID ?? "");
+    const byNode = Map.groupBy(runs, ({ AllocID }) => state.get("allocations", AllocID)?.NodeID ?? "");
     await Promise.all([...byNode].map(([nodeID, ofNode]) => this.#readFromNode(nodeID, ofNode, silent)));
   }
 

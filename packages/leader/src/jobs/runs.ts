@@ -1,4 +1,4 @@
-import { groupBy, parseTimestampMs, timestampNs } from "@steppe/shared";
+import { parseTimestampMs, timestampNs } from "@steppe/shared";
 import { childRunID, hasRunHistory, isUnrecorded, jobKey, type ReadView, type RunRecord } from "@steppe/state";
 import {
   AllocClientStatus,
@@ -73,7 +73,7 @@ function attemptsOf(view: ReadView, job: Job): Attempt[] {
     .byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))
     .filter((alloc) => alloc.Job.CreateIndex === job.CreateIndex)
     .sort((a, b) => a.Job.Version - b.Job.Version || a.CreateIndex - b.CreateIndex);
-  const attempts = [...groupBy(allocs, (alloc) => alloc.Job.Version).values()].map((ofVersion) => ({
+  const attempts = [...Map.groupBy(allocs, (alloc) => alloc.Job.Version).values()].map((ofVersion) => ({
     version: ofVersion[0]?.Job ?? job,
     allocs: ofVersion,
   }));

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "@jest/globals";
 import type { Multiregion } from "@steppe/structs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { ABSENT, nextStep, NOTHING_TO_DEPLOY } from "../../src/deployments/multiregion-progress.js";
 
@@ -43,8 +43,8 @@ describe("a region's next step", () => {
   });
 });
 
-test("in whatever order regions look, no more run than may, none succeeds before all are done, and all come to an end", () => {
-  fc.assert(
+test("in whatever order regions look, no more run than may, none succeeds before all are done, and all come to an end", async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 2, max: 4 }),
       fc.integer({ min: 0, max: 3 }),

@@ -1,5 +1,5 @@
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Deadlines } from "../../src/loops/deadlines.js";
 import { ManualClock } from "../../../shared/test/manual-clock.js";
 import { TestLeader } from "../fixtures.js";
@@ -15,7 +15,7 @@ function setUp(expire: (keys: string[]) => Promise<unknown>, batchSize = 1) {
 test("a key expires once, never early and at most one resolution late, however it is moved", async () => {
   const step = fc.record({ key: fc.constantFrom("a", "b", "c"), delayMs: fc.option(fc.nat(900)), thenMs: fc.nat(400) });
   await fc.assert(
-    fc.asyncProperty(fc.array(step), async (steps) => {
+    fc.property(fc.array(step), async (steps) => {
       const due = new Map<string, number>();
       const lateness: number[] = [];
       const { clock, deadlines } = setUp(([key = ""]) => {

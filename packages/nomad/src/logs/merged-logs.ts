@@ -8,7 +8,7 @@ import {
   TimeQueue,
 } from "@steppe/job-logs";
 import { poolsClosedTo } from "@steppe/scheduler";
-import { EventLoopSlices, groupBy, inBackground, namespaceFlag, pause } from "@steppe/shared";
+import { EventLoopSlices, inBackground, namespaceFlag, pause } from "@steppe/shared";
 import { jobKey } from "@steppe/state";
 import { type Allocation, terminalStatus } from "@steppe/structs";
 
@@ -106,7 +106,7 @@ export class MergedLogs implements FeedListener {
     const own = all.filter(({ CreateIndex }) => CreateIndex >= createIndex);
     const wanted = own.filter(({ TaskGroup }) => query.group === "" || TaskGroup === query.group);
     if (!this.#hasReportedNone) this.#reasonForNone = reasonForNoLines(own, query);
-    this.#allocations = groupBy(wanted, ({ NodeID }) => NodeID);
+    this.#allocations = Map.groupBy(wanted, ({ NodeID }) => NodeID);
     this.#nextLookMs = clock.monotonicMs() + Math.max(POLL_MS, (all.length + runs.length) * POLL_MS_PER_ALLOCATION);
     for (const [nodeId, feed] of this.#feeds) {
       const isNeeded = this.#allocations.has(nodeId) || this.#searched.has(nodeId);

@@ -1,5 +1,5 @@
 import { hostname } from "node:os";
-import { type IntervalHistogram, monitorEventLoopDelay } from "node:perf_hooks";
+import { type Histogram, monitorEventLoopDelay } from "node:perf_hooks";
 
 import { appendTo, type Clock, EventLoopSlices, NS_PER_MS } from "@steppe/shared";
 import { describeMetric, type MetricDeclaration, type MetricName, METRICS } from "@steppe/structs";
@@ -271,7 +271,7 @@ const NONE: Labels = {};
 const ALL: SeriesFilter = () => true;
 
 /** The times between probes, in milliseconds. */
-function probes({ count, min, max, mean, stddev }: IntervalHistogram): Aggregate {
+function probes({ count, min, max, mean, stddev }: Histogram): Aggregate {
   const name = "steppe.runtime.event_loop_probe_ms";
   // An empty histogram has no meaningful values.
   if (count === 0) return { name, labels: NONE, count: 1, sum: 0, sumOfSquares: 0, min: 0, max: 0 };

@@ -1,7 +1,7 @@
 // Copies that have come together on one node, while the others were away or had not yet joined, stay there. A group
 // that asks for a spread over nodes does so to outlast the loss of one.
 import { planRebalance } from "@steppe/scheduler";
-import { groupBy, seededRandom } from "@steppe/shared";
+import { seededRandom } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import { type Job, JobType, type RebalanceMove, type TaskGroup, terminalStatus } from "@steppe/structs";
 
@@ -18,7 +18,7 @@ export function crowdedGroups(view: ReadView, job: Job): TaskGroup[] {
   const live = view
     .byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))
     .filter((one) => !terminalStatus(one));
-  const byGroup = groupBy(live, ({ TaskGroup }) => TaskGroup);
+  const byGroup = Map.groupBy(live, ({ TaskGroup }) => TaskGroup);
   return spreading.filter(({ Name }) => {
     const copies = byGroup.get(Name) ?? [];
     return copies.length > 1 && copies.every(({ NodeID }) => NodeID === copies[0]?.NodeID);

@@ -1,5 +1,5 @@
 import type { Finding } from "@steppe/leader";
-import { groupBy, namespaceFlag } from "@steppe/shared";
+import { namespaceFlag } from "@steppe/shared";
 import { isImageNeeded, type ReadView } from "@steppe/state";
 
 import { agentLog, finding, onMachine, shellWord } from "../finding.js";
@@ -11,7 +11,7 @@ export function imageProblems(view: ReadView, reports: ReadonlyMap<string, Recei
   const unavailable = servers.flatMap(({ lacked }) => lacked.filter(({ IsUnavailable }) => IsUnavailable));
   const lost = new Set<string>();
   const found: Finding[] = [];
-  for (const [key, { length }] of groupBy(unavailable, ({ Key }) => Key)) {
+  for (const [key, { length }] of Map.groupBy(unavailable, ({ Key }) => Key)) {
     if (length < servers.length) continue;
     lost.add(key);
     const image = view.get("images", key);

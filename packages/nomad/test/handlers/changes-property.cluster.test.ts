@@ -4,7 +4,7 @@ import { endpointEntries } from "@steppe/api";
 import { makeRequest, Pipeline } from "@steppe/pipeline";
 import { seededRandom } from "@steppe/shared";
 import type { TableName } from "@steppe/state";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { FollowedList } from "../../../api/src/client/followed-list.js";
 import { ManualClock } from "../../../shared/test/manual-clock.js";
@@ -278,7 +278,7 @@ test("each list is sent as changes, not whole", async () => {
 test("a follower of any list ends with the same rows as the whole list", async () => {
   const step = fc.tuple(fc.constantFrom(...Object.keys(STEPS), "schedule", "register"), fc.nat(35), fc.boolean());
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 16, size: "max" }), async (steps) => void (await follow(steps))),
+    fc.property(fc.array(step, { maxLength: 16, size: "max" }), async (steps) => void (await follow(steps))),
     { numRuns: 12 },
   );
 });

@@ -1,7 +1,6 @@
 // The processor time of the list on a leader with 5,000 jobs. Only the list's own calls are counted.
 import { expect, test } from "@jest/globals";
 import { PROBLEM_INTERVAL_MS } from "@steppe/leader";
-import { groupBy } from "@steppe/shared";
 import type { Change } from "@steppe/state";
 import { type Allocation, decode, TaskEventSchema } from "@steppe/structs";
 
@@ -29,7 +28,7 @@ test("with 5,000 jobs the list takes less than 1% of a core", async () => {
 
   async function report(rows: readonly Allocation[], State: string, types: string[], Restarts = 0): Promise<void> {
     const Events = types.map((Type) => decode(TaskEventSchema, { Type, Time: clock.nowMs() * 1e6, ExitCode: 1 }));
-    for (const [nodeID, own] of groupBy(rows, ({ NodeID }) => NodeID)) {
+    for (const [nodeID, own] of Map.groupBy(rows, ({ NodeID }) => NodeID)) {
       const Allocs = own.map(({ ID }) => ({ ID, ClientStatus: State, TaskStates: { t: { State, Events, Restarts } } }));
       await server.send(`PUT /v1/node/${nodeID}/allocations`, { Allocs }, secretOf(nodeID));
     }

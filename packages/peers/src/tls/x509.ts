@@ -13,7 +13,7 @@ const SIGNATURE = { name: "ECDSA", hash: "SHA-256" } as const;
 export const makeKeys = (): Promise<webcrypto.CryptoKeyPair> =>
   webcrypto.subtle.generateKey(CURVE, true, ["sign", "verify"]);
 
-export const importSigningKey = (pkcs8: webcrypto.BufferSource): Promise<webcrypto.CryptoKey> =>
+export const importSigningKey = (pkcs8: NodeJS.BufferSource): Promise<webcrypto.CryptoKey> =>
   webcrypto.subtle.importKey("pkcs8", pkcs8, CURVE, false, ["sign"]);
 
 export const signCertificate = (fields: X509CertificateCreateParams): Promise<X509Certificate> =>

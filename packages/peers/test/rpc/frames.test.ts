@@ -1,11 +1,11 @@
 import { describe, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { allocateFrame, encodeFrame, FRAME_PAYLOAD, FrameKind, FrameReader, unpack } from "../../src/rpc/frames.js";
 
 describe("FrameReader", () => {
-  test("finds the same frames however the bytes are cut", () => {
-    fc.assert(
+  test("finds the same frames however the bytes are cut", async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 20 }),
         fc.array(fc.integer({ min: 1, max: 400 }), { minLength: 1, maxLength: 30 }),

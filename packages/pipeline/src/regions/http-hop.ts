@@ -3,14 +3,7 @@ import http, { type IncomingMessage } from "node:http";
 import https from "node:https";
 import { type Duplex, pipeline as pipeStream, type Readable } from "node:stream";
 
-import {
-  destroyRequest,
-  type OutboundTls,
-  type PeerName,
-  ResumingAgent,
-  splitAddress,
-  withoutDelay,
-} from "@steppe/api";
+import { type OutboundTls, type PeerName, ResumingAgent, splitAddress, withoutDelay } from "@steppe/api";
 
 import { countConnection, hasSpareFiles } from "@steppe/peers";
 import { acceptProgress, BACKGROUND, type Clock, PendingMap, systemClock, type Timer } from "@steppe/shared";
@@ -212,7 +205,7 @@ export class HttpHop {
       const connectMs = this.#connectTimeoutMs * (status === "responding" ? BUSY_CONNECT_FACTOR : 1);
       const isLate = this.#clock.monotonicMs() - startMs >= (connected ? RESPONSE_TIMEOUT_MS : connectMs);
       if (isLate || status === "lost")
-        destroyRequest(outgoing, new Error(`${address} does not ${connected ? "answer" : "accept a connection"}`));
+        outgoing.destroy(new Error(`${address} does not ${connected ? "answer" : "accept a connection"}`));
     };
   }
 
@@ -309,7 +302,7 @@ function sendBody(outgoing: http.ClientRequest, body: Buffer | undefined, stream
 
 function destroyOnAbort(outgoing: http.ClientRequest, signal: AbortSignal | undefined): void {
   if (signal === undefined) return;
-  const destroy = (): void => destroyRequest(outgoing, new Error("the request was canceled"));
+  const destroy = (): void => void outgoing.destroy(new Error("the request was canceled"));
   if (signal.aborted) return destroy();
   signal.addEventListener("abort", destroy);
   outgoing.on("close", () => signal.removeEventListener("abort", destroy));

@@ -1,7 +1,6 @@
 import http, { type IncomingMessage, type Server } from "node:http";
 import { type Duplex, Readable } from "node:stream";
 
-import { serveConnection } from "@steppe/peers";
 import { errorMessage } from "@steppe/shared";
 import { type ApiRequest, type ApiResponse, TAKEN_OVER } from "../messages/api-message.js";
 import type { ApiOptions } from "./api-middleware.js";
@@ -17,10 +16,7 @@ const upgraded = new WeakMap<Server, Set<Duplex>>();
 
 const isForWebSocket = ({ headers }: IncomingMessage): boolean => headers.upgrade?.toLowerCase() === "websocket";
 
-/**
- * Options for `createServer`. With them, Node 22.21, 24.9 and newer ignore upgrades other than WebSocket. The newest
- * versions would otherwise emit `upgrade` before the body has arrived.
- */
+/** Options for `createServer`. Node then ignores an upgrade to another protocol, such as `h2c` from Java and curl. */
 export const UPGRADE_OPTIONS = { shouldUpgradeCallback: isForWebSocket };
 
 /** Routes WebSocket requests through the same pipeline as all others. */
@@ -30,10 +26,6 @@ export function acceptUpgrades(server: Server, options: ApiOptions): void {
   upgraded.set(server, sockets);
   server.on("upgrade", (message: IncomingMessage, socket: Duplex, head: Buffer) => {
     socket.on("error", (error) => logger.debug(`an upgraded connection failed: ${error.message}`));
-    if (!isForWebSocket(message)) {
-      serveWithoutUpgrade(server, message, socket, head);
-      return;
-    }
     const refusal = limiter?.refuse(message) ?? options.refuse?.(message);
     if (refusal !== undefined) return refuse(socket, refusal);
     if (isCrossOrigin(message)) return refuse(socket, errorResponse(httpErrors.foreignOrigin()));
@@ -74,19 +66,4 @@ function refuse(socket: Duplex, { status, headers, body }: ApiResponse): void {
   const lines = Object.entries(all).map(([name, value]) => `${name}: ${value}\r\n`);
   const start = `HTTP/1.1 ${status} ${http.STATUS_CODES[status] ?? ""}\r\n${lines.join("")}\r\n`;
   socket.end(Buffer.concat([Buffer.from(start), bytes]));
-}
-
-/**
- * Ignores an upgrade to another protocol (`h2c`, from Java's and curl's clients). Versions of Node without
- * `UPGRADE_OPTIONS` have already detached the socket from the parser, so the request is replayed without the offer.
- */
-function serveWithoutUpgrade(server: Server, message: IncomingMessage, socket: Duplex, head: Buffer): void {
-  const { rawHeaders } = message;
-  let start = `${message.method} ${message.url} HTTP/${message.httpVersion}\r\n`;
-  for (let at = 0; at + 1 < rawHeaders.length; at += 2) {
-    if (!/^(upgrade|connection|http2-settings)$/i.test(rawHeaders[at] ?? ""))
-      start += `${rawHeaders[at]}: ${rawHeaders[at + 1]}\r\n`;
-  }
-  socket.unshift(Buffer.concat([Buffer.from(`${start}\r\n`, "latin1"), head]));
-  serveConnection(server, socket);
 }

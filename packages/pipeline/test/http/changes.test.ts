@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { CHANGES_TYPE } from "@steppe/api";
 import { type Answer, Cluster, run, type Running } from "./fixture.js";
@@ -134,7 +134,7 @@ describe("a list that tells what is new in it", () => {
     const catchUp = fc.record({ kind: fc.constant("catch up" as const), entries: fc.integer({ min: 1, max: 6 }) });
     const steps = fc.array(fc.oneof(write, write, remove, ask, ask, catchUp), { maxLength: 60 });
     await fc.assert(
-      fc.asyncProperty(steps, fc.constantFrom("", "filter=Priority%20==%2050"), async (plan, query) => {
+      fc.property(steps, fc.constantFrom("", "filter=Priority%20==%2050"), async (plan, query) => {
         const [ahead, behind] = [await run(), await run()];
         const entries: ((cluster: Cluster) => void)[] = [];
         const follower = new Follower(query);

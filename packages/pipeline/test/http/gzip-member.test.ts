@@ -1,13 +1,13 @@
 import zlib from "node:zlib";
 
 import { describe, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { deflatePart, deflatePartAsync, gzipAround, joinParts, storedPart } from "../../src/lists/gzip-member.js";
 
 describe("one gzip member out of parts", () => {
-  test("any parts, compressed apart, unpack to their texts in a row", () => {
-    fc.assert(
+  test("any parts, compressed apart, unpack to their texts in a row", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.boolean(), fc.string({ maxLength: 5000 })), { maxLength: 12 }), (parts) => {
         const made = parts.map(([stored, text]) => (stored ? storedPart(text) : deflatePart(Buffer.from(text))));
         // gunzipSync checks both the sum and the length.

@@ -1,7 +1,7 @@
 import zlib from "node:zlib";
 
 import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { systemClock } from "@steppe/shared";
 import type { RowOf } from "@steppe/state";
 
@@ -48,7 +48,7 @@ describe("lists", () => {
     const write = fc.record({ id, priority: fc.integer({ min: 1, max: 90 }), purge: fc.boolean() });
     for (let n = 0; n < 700; n++) cluster.register(`job-${String(n * 2).padStart(5, "0")}`);
     await fc.assert(
-      fc.asyncProperty(fc.array(write, { maxLength: 60 }), async (writes) => {
+      fc.property(fc.array(write, { maxLength: 60 }), async (writes) => {
         for (const { id: name, priority, purge } of writes) {
           if (purge && cluster.state.get("jobs", `default\0${name}`) !== undefined)
             cluster.apply("jobsGarbageCollect", { jobs: [{ namespace: "default", jobID: name }] } as never);

@@ -2,7 +2,7 @@ import { Readable } from "node:stream";
 import { gunzipSync } from "node:zlib";
 
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { bodyText, bufferResponse, makeRequest } from "../../src/messages/api-message.js";
 import { bodyResponse, JSON_TYPE } from "../../src/messages/response.js";
@@ -14,7 +14,7 @@ const pretty = async (text: string) =>
 
 test("any JSON is indented once, and keeps its 64-bit numbers", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.jsonValue(), async (value) => {
+    fc.property(fc.jsonValue(), async (value) => {
       expect(await pretty(await pretty(JSON.stringify(value)))).toBe(JSON.stringify(value, null, 4));
     }),
   );

@@ -1,4 +1,3 @@
-import { groupBy } from "@steppe/shared";
 import { jobKey, presentNamesIn, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
@@ -93,7 +92,7 @@ function lastAllocations(view: ReadView, job: Job, group: TaskGroup): LastAlloca
     return node !== undefined && isLow(node) && !isUnreachableNode(node);
   };
   return {
-    byNode: groupBy(last, ({ NodeID }) => NodeID),
+    byNode: Map.groupBy(last, ({ NodeID }) => NodeID),
     hasFilledDisk: evicted.length > 0,
     onFullNodes: new Set(evicted.filter(isOnFullNode).map((alloc) => Math.max(nameIndex(alloc), 0))),
   };

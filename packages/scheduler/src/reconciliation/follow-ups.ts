@@ -1,4 +1,4 @@
-import { groupBy, NS_PER_MS, parseTimestampMs, timestampNs } from "@steppe/shared";
+import { NS_PER_MS, parseTimestampMs, timestampNs } from "@steppe/shared";
 import { jobKey } from "@steppe/state";
 import {
   type Allocation,
@@ -50,7 +50,7 @@ export function cancelOutageTimers({ allocs, view, evaluation, context, created 
     return !clientTerminal(alloc) && node !== undefined && isUnreachableNode(node);
   };
   const withTimer = allocs.filter(({ FollowupEvalID }) => FollowupEvalID);
-  for (const [id, users] of groupBy(withTimer, ({ FollowupEvalID = "" }) => FollowupEvalID)) {
+  for (const [id, users] of Map.groupBy(withTimer, ({ FollowupEvalID = "" }) => FollowupEvalID)) {
     const timer = view.get("evaluations", id);
     if (timer?.Status !== EvalStatus.pending || id === evaluation.ID) continue;
     if (users.some((alloc) => isAway(alloc) || waitsFor(timer, alloc))) continue;

@@ -1,4 +1,3 @@
-import { groupBy } from "@steppe/shared";
 import { deploymentOf, type ReadView } from "@steppe/state";
 import {
   type Allocation,
@@ -58,7 +57,7 @@ function removedBeforeTurn(view: ReadView, job: Job, allocs: readonly Allocation
   if (!job.TaskGroups.some((group) => group.Count > 0 && usesDeployments(job, group))) return kept;
   const deployment = deploymentOf(view, job);
   if (!awaitsTurn(job, deployment, allocs) && !hasFailedByPeer(deployment)) return kept;
-  for (const [name, own] of groupBy(allocs, presentGroup)) {
+  for (const [name, own] of Map.groupBy(allocs, presentGroup)) {
     const running = findGroup(job, name) || !own.some(needsStop) ? undefined : runningVersion(view, job, name, own);
     if (running) kept.set(name, running);
   }

@@ -7,7 +7,7 @@ import { setMaxListeners } from "node:events";
 import { Readable } from "node:stream";
 import { finished } from "node:stream/promises";
 
-import { type Clock, errorMessage, groupBy, type Logger, pause } from "@steppe/shared";
+import { type Clock, errorMessage, type Logger, pause } from "@steppe/shared";
 import { imageKey, type ReadView } from "@steppe/state";
 import { blobKeysOf, type StoredImage } from "@steppe/structs";
 
@@ -334,7 +334,7 @@ export class ImageStore implements ImageHolder {
     )
       return;
     const used = new Map<string, number>();
-    for (const [namespace, blobs] of groupBy(all.map(blobOf), ({ Namespace }) => Namespace))
+    for (const [namespace, blobs] of Map.groupBy(all.map(blobOf), ({ Namespace }) => Namespace))
       used.set(
         namespace,
         blobs.reduce((sum, { Bytes }) => sum + Bytes, 0),

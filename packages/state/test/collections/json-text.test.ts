@@ -1,10 +1,10 @@
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { deepJsonText, jsonText } from "../../src/collections/json-text.js";
 
-test("values are written as JSON.stringify writes them", () => {
-  fc.assert(
+test("values are written as JSON.stringify writes them", async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       expect(deepJsonText(value)).toBe(JSON.stringify(value));
     }),

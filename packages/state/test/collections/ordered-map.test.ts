@@ -1,11 +1,11 @@
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { OrderedMap } from "../../src/collections/ordered-map.js";
 
 const key = fc.string({ unit: fc.constantFrom("a", "b", "\0", "z"), maxLength: 4 });
 
-test("walks as a sorted list does, in both directions", () => {
-  fc.assert(
+test("walks as a sorted list does, in both directions", async () => {
+  await fc.assert(
     fc.property(fc.array(key), key, fc.option(key, { nil: undefined }), fc.boolean(), (keys, prefix, from, reverse) => {
       const map = new OrderedMap<string>();
       for (const each of keys) map.set(each, `v${each}`);
@@ -20,8 +20,8 @@ test("walks as a sorted list does, in both directions", () => {
   );
 });
 
-test("a clone does not see later writes, nor does the original see the clone's", () => {
-  fc.assert(
+test("a clone does not see later writes, nor does the original see the clone's", async () => {
+  await fc.assert(
     fc.property(fc.array(key), fc.array(fc.tuple(key, fc.boolean()), { maxLength: 200 }), (keys, writes) => {
       const map = new OrderedMap<number>();
       for (const each of keys) map.set(each, 1);

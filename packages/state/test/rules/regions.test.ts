@@ -1,5 +1,5 @@
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { mergedRegions, newRegion, promotedRegion, removedRegion } from "../../src/rules/regions.js";
 
@@ -27,9 +27,9 @@ function federation(fields = {}) {
   };
 }
 
-test("after any promotions, blocks and rotations in any partitions, one round of reads makes all tables equal", () => {
+test("after any promotions, blocks and rotations in any partitions, one round of reads makes all tables equal", async () => {
   const name = fc.constantFrom(...NAMES);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.constantFrom("read", "promote", "rotate", "block"), name, name)), (steps) => {
       const { tables, change, read, promote, row } = federation();
       for (const [step, own, other] of steps) {

@@ -1,5 +1,5 @@
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { JobTally } from "../../src/rules/jobs/job-tally.js";
 import { TableSet } from "../../src/schema/table-data.js";
@@ -21,7 +21,7 @@ test("a quota that is attached later has the sums of the live allocations, also 
     fc.nat(5),
     fc.constantFrom(1, 3, 2 ** 53),
   );
-  const property = fc.asyncProperty(fc.array(step, { maxLength: 30 }), async (steps) => {
+  const property = fc.property(fc.array(step, { maxLength: 30 }), async (steps) => {
     const [store, restarted] = [new TestStore(), new TestStore()];
     store.run("jobRegister", { job: job(), evaluation: evaluation() });
     for (const [kind, number, memoryMB] of steps) {

@@ -1,5 +1,5 @@
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import {
   allocationText,
@@ -28,7 +28,7 @@ const { value: json } = fc.letrec((tie) => ({
 const withList = (field: string) =>
   fc.oneof(json, fc.record({ Before: json, [field]: fc.oneof(fc.array(json, { maxLength: 4 }), json), After: json }));
 
-test("a compacted allocation has the same JSON and the same hash, whatever its fields hold", () => {
+test("a compacted allocation has the same JSON and the same hash, whatever its fields hold", async () => {
   const fields = fc.record({
     NodeName: json,
     AllocatedResources: json,
@@ -42,7 +42,7 @@ test("a compacted allocation has the same JSON and the same hash, whatever its f
     ),
   });
   const tables = new TableSet();
-  fc.assert(
+  await fc.assert(
     fc.property(fields, (given) => {
       const text = JSON.stringify({ ...allocation({ Job: job() }), ...given });
       const original = JSON.parse(text) as Allocation;
@@ -58,11 +58,11 @@ test("a compacted allocation has the same JSON and the same hash, whatever its f
   );
 });
 
-test("a scan can skip the allocations whose tasks lack a field, and only those", () => {
+test("a scan can skip the allocations whose tasks lack a field, and only those", async () => {
   const RollingRestart = { Request: 12, Status: "waiting" };
   const withTasks = (TaskStates: unknown) => allocation({ TaskStates } as never);
   const mayHave = (row: Allocation) => mayHaveTaskField(row, "RollingRestart");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.dictionary(fc.string(), withList("Events"), { maxKeys: 3 }), (others) => {
       const original = withTasks({ ...others, asking: { State: "running", RollingRestart } });
       expect([mayHave(original), mayHave(compactAllocation(original))]).toEqual([true, true]);
@@ -86,7 +86,7 @@ test("allocations share equal resources, and all of their task states but the nu
   expect(b.TaskStates).toEqual({ t: { State: "running", Events: [{ Type: "Started", Time: 20_002 }] } });
 });
 
-test("a grouped index finds what a flat one finds, and so do its earlier clones", () => {
+test("a grouped index finds what a flat one finds, and so do its earlier clones", async () => {
   const keyOf = (row: object) => (row as { key: string }).key;
   const run = fc.record({
     value: fc.constantFrom("a", "b"),
@@ -94,7 +94,7 @@ test("a grouped index finds what a flat one finds, and so do its earlier clones"
     count: fc.nat(400),
     adds: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(run, { maxLength: 8 }), (runs) => {
       const live: IndexEntries[] = [new FlatEntries(false), new GroupedEntries(), new GroupedEntries(keyOf)];
       const rows = new Map<string, object>();

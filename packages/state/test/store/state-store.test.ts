@@ -1,6 +1,6 @@
 import { describe, expect, test } from "@jest/globals";
 import { evalTerminal, terminalStatus } from "@steppe/structs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   type AppliedEntry,
   type CommandName,
@@ -123,7 +123,7 @@ function entryOf(s: Step, index: number): AppliedEntry {
 const history = (kinds = Object.keys(builders)): fc.Arbitrary<Step[]> =>
   fc.array(step(kinds), { minLength: 5, maxLength: 60 });
 
-test("no command reads the allocations of jobs and nodes that it does not name", () => {
+test("no command reads the allocations of jobs and nodes that it does not name", async () => {
   const store = new TestStore();
   const AllocatedResources = { Tasks: {}, Shared: { Ports: [{}] } } as never;
   const other = { JobID: "other", NodeID: uuid(9, "d"), EvalID: uuid(1, "f"), AllocatedResources };
@@ -153,7 +153,7 @@ test("no command reads the allocations of jobs and nodes that it does not name",
       store.run(name, payload as never);
       expect([name, rowsRead]).toEqual([name, 0]);
     }
-    for (const each of fc.sample(step(Object.keys(builders).filter((kind) => kind !== "reconcile")), 400)) {
+    for (const each of await fc.sample(step(Object.keys(builders).filter((kind) => kind !== "reconcile")), 400)) {
       store.apply([entryOf(each, store.appliedIndex + 1)]);
       expect([each.kind, rowsRead]).toEqual([each.kind, 0]);
     }
@@ -169,7 +169,7 @@ test("no command reads the allocations of jobs and nodes that it does not name",
 describe("replay", () => {
   test("from a flush and from a snapshot at any point gives the same state", async () => {
     await fc.assert(
-      fc.asyncProperty(history(), fc.array(fc.nat(59), { maxLength: 6 }), async (steps, marks) => {
+      fc.property(history(), fc.array(fc.nat(59), { maxLength: 6 }), async (steps, marks) => {
         const reference = new TestStore();
         const rowStore = new MemoryRowStore();
         let follower = new TestStore({ rowStore });
@@ -197,8 +197,8 @@ describe("replay", () => {
 });
 
 describe("after any history", () => {
-  test("indexes hold exactly the rows, in order", () => {
-    fc.assert(
+  test("indexes hold exactly the rows, in order", async () => {
+    await fc.assert(
       fc.property(history(), (steps) => {
         const store = new TestStore();
         for (const [i, each] of steps.entries()) store.apply([entryOf(each, i + 1)]);
@@ -208,9 +208,9 @@ describe("after any history", () => {
     );
   });
 
-  test("job status is what all its rows say, and summaries are what a recount gives", () => {
+  test("job status is what all its rows say, and summaries are what a recount gives", async () => {
     const kinds = Object.keys(builders).filter((kind) => kind !== "collectAllocs" && kind !== "reconcile");
-    fc.assert(
+    await fc.assert(
       fc.property(history(kinds), (steps) => {
         const store = new TestStore();
         for (const [i, each] of steps.entries()) {
@@ -227,8 +227,8 @@ describe("after any history", () => {
     );
   });
 
-  test("allocations have the row of the version they were placed from", () => {
-    fc.assert(
+  test("allocations have the row of the version they were placed from", async () => {
+    await fc.assert(
       fc.property(history(), (steps) => {
         const store = new TestStore();
         for (const [i, each] of steps.entries()) store.apply([entryOf(each, i + 1)]);
@@ -282,8 +282,8 @@ function withoutOldGroups(store: ReadView, summaries: unknown): unknown {
 }
 
 describe("views", () => {
-  test("a snapshot does not change while writes go on", () => {
-    fc.assert(
+  test("a snapshot does not change while writes go on", async () => {
+    await fc.assert(
       fc.property(history(), fc.nat(59), (steps, mark) => {
         const store = new TestStore();
         const dump = (view: ReadView): string =>
@@ -304,8 +304,8 @@ describe("views", () => {
     );
   });
 
-  test("a watcher wakes exactly when something that it read is different", () => {
-    fc.assert(
+  test("a watcher wakes exactly when something that it read is different", async () => {
+    await fc.assert(
       fc.property(history(), (steps) => {
         const store = new TestStore();
         for (const [i, each] of steps.entries()) {

@@ -1,8 +1,8 @@
 module steppe.test/nomad
 
-go 1.26
+go 1.27
 
-require github.com/hashicorp/nomad/api v0.0.0-20260907080526-08ef8f3d26da
+require github.com/hashicorp/nomad/api v0.0.0-20261016150620-df630b26e78a
 
 require (
 	github.com/davecgh/go-spew v1.1.1 // indirect

@@ -1,22 +1,22 @@
 module steppe.test/csi-mock
 
-go 1.26
+go 1.27
 
 require (
-	github.com/container-storage-interface/spec v1.9.0
-	google.golang.org/grpc v1.72.1
-	google.golang.org/protobuf v1.36.5
-	k8s.io/kubernetes v1.34.4
+	github.com/container-storage-interface/spec v1.14.0
+	google.golang.org/grpc v1.86.0
+	google.golang.org/protobuf v1.36.12
+	k8s.io/kubernetes v1.37.3
 )
 
 require (
-	github.com/go-logr/logr v1.4.2 // indirect
+	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/golang/protobuf v1.5.4 // indirect
-	golang.org/x/net v0.38.0 // indirect
-	golang.org/x/sys v0.31.0 // indirect
-	golang.org/x/text v0.23.0 // indirect
-	google.golang.org/genproto/googleapis/rpc v0.0.0-20250303144028-a0af3efb3deb // indirect
-	k8s.io/klog/v2 v2.130.1 // indirect
+	golang.org/x/net v0.60.0 // indirect
+	golang.org/x/sys v0.48.0 // indirect
+	golang.org/x/text v0.42.0 // indirect
+	google.golang.org/genproto/googleapis/rpc v0.0.0-20260921155816-b14227669459 // indirect
+	k8s.io/klog/v2 v2.140.0 // indirect
 )
 
 // k8s.io/kubernetes replaces these with directories of its own repository, so no such versions exist. The mock driver

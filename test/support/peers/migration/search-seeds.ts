@@ -1,5 +1,4 @@
 import { expect } from "@jest/globals";
-import { groupBy } from "@steppe/shared";
 
 import { IS_SOAK, SEED } from "../../search.js";
 import { startNomadCluster, startSteppeCluster } from "./search-clusters.js";
@@ -22,7 +21,7 @@ export async function searchSeeds(count: number): Promise<void> {
     }
   };
   await Promise.all(Array.from({ length: CONCURRENCY }, work));
-  const counts = [...groupBy(events, String)].map(([event, all]) => `${event} ${all.length}`);
+  const counts = [...Map.groupBy(events, String)].map(([event, all]) => `${event} ${all.length}`);
   if (IS_SOAK) process.stderr.write(`events: ${counts.sort().join(", ")}\n`);
   expect(failures).toEqual([]);
   expect(events).not.toEqual([]);

@@ -1,4 +1,4 @@
-import { formatDuration, groupBy, NS_PER_MS } from "@steppe/shared";
+import { formatDuration, NS_PER_MS } from "@steppe/shared";
 import type { BackupSetStatus, BackupStatus, SavedVolume } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
@@ -92,7 +92,7 @@ export async function listBackups(invocation: Invocation): Promise<number> {
     timeoutMs: 0,
   });
   if (await invocation.printed(saved)) return 0;
-  const byBackup = groupBy(saved, ({ BackupID }) => BackupID);
+  const byBackup = Map.groupBy(saved, ({ BackupID }) => BackupID);
   if (saved.length === 0) out.line("No backups");
   else
     out.table(

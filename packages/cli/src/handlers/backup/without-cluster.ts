@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { PassThrough } from "node:stream";
 
 import { findSavedState, repositoryOf } from "@steppe/agent";
-import { groupBy, namespaceFlag, NS_PER_MS } from "@steppe/shared";
+import { namespaceFlag, NS_PER_MS } from "@steppe/shared";
 import type { BackupSecrets } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
@@ -109,7 +109,7 @@ export async function restoreCluster(invocation: Invocation): Promise<number> {
   // Only the token of a server's root outlasts the restore.
   const { Sets = [] } =
     (await api.request("getBackupStatus", { query: { namespace: "*" } }).catch(() => undefined)) ?? {};
-  const sets = groupBy(
+  const sets = Map.groupBy(
     Sets.filter(({ Namespace, Volumes }) => Namespace !== "" && Volumes.length > 0),
     ({ Namespace }) => Namespace,
   );

@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 
 import { type Build, buildsOf, type BuiltImage, isBuilt, jobsOf, sharedNameOf, wholeOf } from "@steppe/compose";
-import { groupBy, must } from "@steppe/shared";
+import { must } from "@steppe/shared";
 import { imageReference } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
@@ -32,7 +32,7 @@ export async function buildImages(
   }));
   const built = new Map<string, BuiltImage>();
   // Services with the same `build` run the same image, also without Docker's cache.
-  const groups = groupBy(planned, ({ build, platform }) =>
+  const groups = Map.groupBy(planned, ({ build, platform }) =>
     JSON.stringify([build.args, build.input, build.environment, platform]),
   );
   for (const group of groups.values()) {

@@ -11,7 +11,7 @@ import {
   type ProjectJob,
   type PullPolicy,
 } from "@steppe/compose";
-import { groupBy, StatusError } from "@steppe/shared";
+import { StatusError } from "@steppe/shared";
 import { type ImageReport, isStoredImage, type Job, type NodeImage, REVISION_META } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
@@ -70,7 +70,7 @@ export async function chooseImages(project: Project, { pulls }: { pulls: boolean
     const failed = new AbortController();
     const uses = await usesOf(project, registered, failed.signal);
     // The services of one image take turns, so that they agree on it.
-    const settled = [...groupBy(uses, ({ name }) => name).values()].map((own) => settle(invocation, own, images));
+    const settled = [...Map.groupBy(uses, ({ name }) => name).values()].map((own) => settle(invocation, own, images));
     // The nodes go on loading an image for as long as this command asks for it.
     await Promise.all(settled).finally(() => failed.abort());
   }

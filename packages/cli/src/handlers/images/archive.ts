@@ -123,12 +123,8 @@ function compressionOf(start: Buffer): "gzip" | "zstd" | undefined {
   return magic.startsWith("1f8b") ? "gzip" : magic === "28b52ffd" ? "zstd" : undefined;
 }
 
-function decompressor(compression: "gzip" | "zstd"): Transform {
-  if (compression === "gzip") return zlib.createGunzip({ chunkSize: CHUNK_BYTES });
-  const { createZstdDecompress } = zlib as { createZstdDecompress?: () => Transform };
-  if (!createZstdDecompress) throw new Error("a layer is compressed with zstd, which needs Node 22.15 or newer");
-  return createZstdDecompress();
-}
+const decompressor = (compression: "gzip" | "zstd"): Transform =>
+  (compression === "gzip" ? zlib.createGunzip : zlib.createZstdDecompress)({ chunkSize: CHUNK_BYTES });
 
 /** The reader of the result gets the errors of both. */
 const through = (source: Readable, transform: Transform): Readable => pipeline(source, transform, () => undefined);

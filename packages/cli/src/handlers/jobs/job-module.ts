@@ -48,7 +48,7 @@ export async function loadJobModule(path: string, variables: Readonly<Record<str
       bundle: true,
       platform: "node",
       format: "esm",
-      target: "node20",
+      target: "node26",
       sourcemap: "inline",
       logLevel: "silent",
       define: IMPORT_META,

@@ -1,6 +1,5 @@
 // The list of jobs for a person at a terminal. Scripts get Nomad's table, in which `dead` is success and failure alike.
 import type { RowOf } from "@steppe/api";
-import { groupBy } from "@steppe/shared";
 
 import { ageText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
@@ -29,7 +28,7 @@ export async function printOverview(invocation: Invocation, jobs: readonly JobSt
   const listed = new Set(jobs.map(({ Namespace, ID }) => keyOf(Namespace, ID)));
   const parentOf = ({ Namespace, ParentID }: JobStub): string =>
     listed.has(keyOf(Namespace, ParentID)) ? keyOf(Namespace, ParentID) : "";
-  const byParent = groupBy(jobs, parentOf);
+  const byParent = Map.groupBy(jobs, parentOf);
   const runsOf = (job: JobStub): JobStub[] =>
     (byParent.get(keyOf(job.Namespace, job.ID)) ?? []).flatMap((run) => [run, ...runsOf(run)]);
   const inAll = api.namespace === "*";
@@ -45,7 +44,7 @@ export async function printOverview(invocation: Invocation, jobs: readonly JobSt
   const rows = (byParent.get("") ?? []).flatMap((job) => {
     const runs = runsOf(job);
     if (verbose || runs.length === 0) return [rowOf(job), ...runs.map((run) => rowOf(run, "  "))];
-    const counts = [...groupBy(runs, stateOf)].map(([state, { length }]) => `${length} ${state}`).sort();
+    const counts = [...Map.groupBy(runs, stateOf)].map(([state, { length }]) => `${length} ${state}`).sort();
     const newest = runs.reduce((time, { SubmitTime }) => Math.max(time, SubmitTime), 0);
     return [rowOf(job), row(job, "  its runs", " ", counts.join(", "), ageText(newest))];
   });

@@ -1,5 +1,5 @@
 import { expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { isEnvFile, parseEnvFile } from "../../../src/handlers/variables/env-file.js";
 
@@ -18,10 +18,10 @@ test.each(["hunter2", 'B="hunter2', "B='hunter2' x", "=hunter2"])("the line %s i
   );
 });
 
-test("any value is read back from double quotes", () => {
+test("any value is read back from double quotes", async () => {
   const value = fc.string({ unit: fc.constantFrom(..."a #='\"\\$n\n\r\té") });
   const quoted = (text: string): string => `"${text.replace(/["\\]/g, "\\$&").replaceAll("\r", "\\r")}"`;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.dictionary(fc.stringMatching(/^[A-Z]\w{0,5}$/), value), (items) => {
       const lines = Object.entries(items).map(([key, text]) => `${key}=${quoted(text)}`);
       expect(parseEnvFile(".env", lines.join("\n"))).toEqual({ ...items });

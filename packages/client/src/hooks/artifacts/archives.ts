@@ -1,19 +1,22 @@
 import { createReadStream, createWriteStream } from "node:fs";
 import { mkdir, rm } from "node:fs/promises";
 import * as path from "node:path";
+import { buffer } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 
 import { limitBytes } from "@steppe/api";
-import { type Compression, DECOMPRESSORS, joinInside, linuxErrors } from "@steppe/linux";
-import type { ReadEntry } from "tar";
+import { type Compression, compressionOf, DECOMPRESSORS, joinInside, linuxErrors } from "@steppe/linux";
 
 import { expandSparseFiles } from "./sparse-tar.js";
+import { createSymlinks, inspectTar } from "./tar-contents.js";
 
 /** The format of an archive: `tar`, `zip`, or a single compressed file. */
 export interface ArchiveKind {
   readonly content: "tar" | "zip" | "file";
   readonly compression: Compression | undefined;
 }
+
+const MAGIC_BYTES_MAX = 6;
 
 const KINDS: readonly (readonly [suffix: string, kind: ArchiveKind])[] = [
   ["tar.gz", { content: "tar", compression: "gz" }],
@@ -55,14 +58,21 @@ export interface UnpackLimits {
  */
 export async function unpack(file: string, kind: ArchiveKind, directory: string, limits: UnpackLimits): Promise<void> {
   if (kind.content === "zip") return await unpackZip(file, directory, limits);
-  if (kind.compression === undefined) return await unpackTar(file, directory, limits);
+  const compression = kind.compression ?? (await undeclaredCompression(file));
+  if (compression === undefined) return await unpackTar(file, directory, limits);
   const plain = `${file}.tar`;
   try {
-    await decompress(file, kind.compression, plain, limits.bytesMax);
+    await decompress(file, compression, plain, limits.bytesMax);
     await unpackTar(plain, directory, limits);
   } finally {
     await rm(plain, { force: true });
   }
+}
+
+/** Some servers compress a file whose name ends in `.tar`. The mark of bzip2 can also be the start of a file's name. */
+async function undeclaredCompression(file: string): Promise<Compression | undefined> {
+  const found = compressionOf(await buffer(createReadStream(file, { end: MAGIC_BYTES_MAX - 1 })));
+  return found === "bz2" ? undefined : found;
 }
 
 export async function decompress(
@@ -89,59 +99,20 @@ async function unpackTar(file: string, directory: string, limits: UnpackLimits):
   try {
     let found = await inspectTar(file);
     if (found.hasSparseFiles) {
-      const plain = expandSparseFiles(file, (name) => new tar.Pax({ path: name }).encode());
+      const plain = expandSparseFiles(file, (name) => Buffer.from(new tar.Pax({ path: name }).encode()));
       await pipeline(plain, limitBytes(limits.bytesMax), createWriteStream(expanded));
       found = await inspectTar(expanded);
     }
     if (found.escaping !== undefined) throw linuxErrors.escapesDirectory({ path: found.escaping });
     if (found.skipped !== undefined) throw new Error(`the entry ${found.skipped} has a type that cannot be unpacked`);
     assertFileCount(found.files, limits);
-    await tar.extract({ file: found.file, cwd: directory, strict: true, preserveOwner: false });
+    const filter = (_: string, { type }: { type: string }): boolean => type !== "SymbolicLink";
+    await tar.extract({ file: found.file, cwd: directory, strict: true, preserveOwner: false, filter });
+    await createSymlinks(directory, found.symlinks);
   } finally {
     await rm(expanded, { force: true });
   }
 }
-
-interface TarContents {
-  readonly file: string;
-  files: number;
-  hasSparseFiles: boolean;
-  /** The first entry that leads out of the directory. */
-  escaping?: string;
-  /** The first entry that the library would skip. */
-  skipped?: string;
-}
-
-async function inspectTar(file: string): Promise<TarContents> {
-  const { Parser } = await import("tar");
-  const found: TarContents = { file, files: 0, hasSparseFiles: false };
-  const parser = new Parser();
-  parser.on("meta", (text: string) => (found.hasSparseFiles ||= text.includes(" GNU.sparse.")));
-  parser.on("ignoredEntry", ({ path: entry, type }: ReadEntry) => {
-    found.hasSparseFiles ||= type === "SparseFile";
-    // A volume header is the archive's label, and no file.
-    if (type !== "TapeVolumeHeader") found.skipped ??= entry;
-  });
-  parser.on("entry", (read: ReadEntry) => {
-    const { path: entry, type, linkpath = "" } = read;
-    found.files++;
-    const link = type === "SymbolicLink" ? path.join(path.dirname(entry), linkpath) : linkpath;
-    const absolute = path.isAbsolute(entry) || path.isAbsolute(linkpath);
-    if (absolute || leadsOut(entry) || leadsOut(link)) found.escaping ??= entry;
-    read.resume();
-  });
-  const input = createReadStream(file, { highWaterMark: 1024 * 1024 });
-  try {
-    await new Promise((resolve, reject) =>
-      input.on("error", reject).pipe(parser.on("error", reject).on("end", resolve)),
-    );
-  } finally {
-    input.destroy();
-  }
-  return found;
-}
-
-const leadsOut = (entry: string): boolean => path.normalize(entry).split("/")[0] === "..";
 
 async function unpackZip(file: string, directory: string, limits: UnpackLimits): Promise<void> {
   const { default: yauzl } = await import("yauzl");

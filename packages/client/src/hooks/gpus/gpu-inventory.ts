@@ -1,6 +1,6 @@
 import { execFile } from "node:child_process";
 
-import { type Clock, groupBy, type Logger } from "@steppe/shared";
+import { type Clock, type Logger } from "@steppe/shared";
 import { type NodeDevice, NVIDIA_GPU } from "@steppe/structs";
 
 import { type Gpu, parseGpus } from "./nvidia-smi.js";
@@ -38,7 +38,7 @@ export class GpuInventory {
 
   /** One group for each model. Some models exist with several sizes of memory, and those are groups of their own. */
   get devices(): NodeDevice[] {
-    const groups = groupBy(this.#gpus, ({ model, attributes }) => `${model} ${attributes["memory"]?.Int}`);
+    const groups = Map.groupBy(this.#gpus, ({ model, attributes }) => `${model} ${attributes["memory"]?.Int}`);
     return [...groups.values()].map((gpus) => ({
       ...NVIDIA_GPU,
       Name: gpus[0]?.model ?? "",

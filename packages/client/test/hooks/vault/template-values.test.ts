@@ -1,6 +1,6 @@
 import { expect, test } from "@jest/globals";
 import { evaluate, parseTemplate, PURE_FUNCTIONS } from "@steppe/template";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import {
   actionOf,
@@ -75,9 +75,9 @@ test("a number from Vault can be a time in seconds", () => {
   expect(render('sprig_dateInZone "2006-01-02 15:04:05" V "UTC"', "port")).toBe("1970-01-01 01:30:32");
 });
 
-test("any JSON keeps its strings and the digits of its numbers", () => {
+test("any JSON keeps its strings and the digits of its numbers", async () => {
   const digits = fc.stringMatching(/^-?[1-9]\d{0,30}(\.\d{1,20})?(e[+-]?\d{1,3})?$/);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.json(), digits, (json, number) => {
       const data = `{"any":${json},"quoted":${JSON.stringify(`\\"${number}`)},"number":${number},"marked":1.0}`;
       expect(exactJson(exactData(`{"data":${data}}`))).toBe(data);

@@ -10,7 +10,6 @@ import {
   type ServiceRegistration,
 } from "@steppe/structs";
 import { withoutErrorPage } from "@steppe/structs/check-output";
-import { groupBy } from "@steppe/shared";
 
 import type { ConsulIdentity } from "../../access/identity.js";
 
@@ -130,7 +129,10 @@ function catalogInstance(view: ReadView, row: CatalogService, checks: InstanceCh
 
 /** Groups instances by namespace and name. */
 export function summarizeServices(instances: readonly ServiceInstanceDetails[]): ServiceOverview[] {
-  const services = groupBy(instances, ({ Owner, Name }) => `${Owner?.Namespace ?? "default"}\0${Name.toLowerCase()}`);
+  const services = Map.groupBy(
+    instances,
+    ({ Owner, Name }) => `${Owner?.Namespace ?? "default"}\0${Name.toLowerCase()}`,
+  );
   return [...services.values()].map(summarize);
 }
 

@@ -1,5 +1,4 @@
 import type { ServerContext } from "@steppe/server-context";
-import { groupBy } from "@steppe/shared";
 import { nodeBuild } from "@steppe/shared/build-name";
 import { isUnreachableNode } from "@steppe/structs";
 
@@ -9,9 +8,9 @@ const LISTED_BUILDS_MAX = 5;
 /** Says which builds the region runs, if there are several. A failed server counts, because it is expected back. */
 export function describeMixedBuilds({ config, members, state }: ServerContext): string | undefined {
   const present = members.members().filter(({ region, status }) => region === config.region && status !== "left");
-  const servers = groupBy(present, ({ build }) => build);
+  const servers = Map.groupBy(present, ({ build }) => build);
   const running = [...state.scan("nodes")].filter((node) => !isUnreachableNode(node));
-  const nodes = groupBy(running, nodeBuild);
+  const nodes = Map.groupBy(running, nodeBuild);
   const builds = [...new Set([...servers.keys(), ...nodes.keys()])].filter((build) => build !== "").sort();
   if (builds.length < 2) return undefined;
   const listed = builds.slice(0, LISTED_BUILDS_MAX).map((build) => {

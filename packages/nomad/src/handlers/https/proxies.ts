@@ -9,7 +9,6 @@ import {
   usableCertificate,
 } from "@steppe/leader";
 import type { ParsedRequest } from "@steppe/pipeline";
-import { groupBy } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   clientTerminal,
@@ -98,7 +97,7 @@ const routesOf = (view: ReadView): Route[] =>
   });
 
 function routesFor(node: Node, routes: readonly Route[]): IngressRoutes["Routes"] {
-  return [...groupBy(routes, ({ domain }) => domain)].map(([Domain, ofDomain]) => {
+  return [...Map.groupBy(routes, ({ domain }) => domain)].map(([Domain, ofDomain]) => {
     const whole = ofDomain.find(({ path }) => path === "");
     const Paths = ofDomain
       .filter((route) => route !== whole)

@@ -1,7 +1,7 @@
 // Explains that a group cannot be placed because the node of its volumes is down or removed. The scheduler's reasons
 // are about the other nodes, and after a move its constraint still has the ID of the node that the volumes have left.
 import { isNodePin } from "@steppe/scheduler";
-import { groupBy, namespaceFlag } from "@steppe/shared";
+import { namespaceFlag } from "@steppe/shared";
 import { jobKey, type ReadView, volumeClaimsOf } from "@steppe/state";
 import {
   type DynamicHostVolume,
@@ -54,7 +54,7 @@ function strandedVolumes(view: ReadView, job: Job, group: TaskGroup): DynamicHos
   const isClaimed = ({ Name, NodeID }: DynamicHostVolume): boolean =>
     claims.some((claim) => claim.VolumeName === Name && claim.NodeID === NodeID);
   // Several nodes can have a volume of one name. Any of them serves an allocation without a claim.
-  const byName = groupBy([...view.scan("hostVolumes")].filter(isUsable), ({ Name }) => Name);
+  const byName = Map.groupBy([...view.scan("hostVolumes")].filter(isUsable), ({ Name }) => Name);
   return [...byName.values()].flatMap((same) => (same.every(isAway) ? same : same.filter(isClaimed).filter(isAway)));
 }
 

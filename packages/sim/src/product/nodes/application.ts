@@ -1,5 +1,4 @@
 import type { ExitResult, TaskConfig } from "@steppe/drivers";
-import { newGate } from "@steppe/shared";
 
 import { COMMENT, firstName, releaseName } from "../model/job-file.js";
 import type { Copy } from "../model/observations.js";
@@ -40,7 +39,7 @@ export class Application implements Copy {
   /** A fault makes it fail its check for a while. */
   isSick = false;
   readonly #nowMs: () => number;
-  readonly #end = newGate<ExitResult>();
+  readonly #end = Promise.withResolvers<ExitResult>();
 
   constructor(task: TaskConfig, file: string | undefined, nodeID: string, nowMs: () => number) {
     this.#nowMs = nowMs;
@@ -63,7 +62,7 @@ export class Application implements Copy {
     this.ports = task.ports.map(({ hostPort }) => hostPort);
     this.volumes = task.mounts.map(({ hostPath }) => hostPath);
     this.value = file?.split(COMMENT)[0];
-    this.exited = this.#end.opened;
+    this.exited = this.#end.promise;
   }
 
   get isRunning(): boolean {
@@ -96,6 +95,6 @@ export class Application implements Copy {
 
   end(exitCode: number, signal = 0): void {
     this.endedMs ??= this.#nowMs();
-    this.#end.open((this.exit ??= { exitCode, signal, oomKilled: false }));
+    this.#end.resolve((this.exit ??= { exitCode, signal, oomKilled: false }));
   }
 }

@@ -1,7 +1,7 @@
 import { PassThrough } from "node:stream";
 
 import type { Driver, ExecProcess, TaskConfig, TaskHandle } from "@steppe/drivers";
-import { inBackground, newGate, SteppeError } from "@steppe/shared";
+import { inBackground, SteppeError } from "@steppe/shared";
 
 import type { SimulatedProcess } from "../../process.js";
 import type { Application } from "./application.js";
@@ -77,9 +77,9 @@ export class SimulatedDriver implements Driver {
     const lateMs = application.milliseconds("EXIT_REPORT_MS");
     const { engine } = this.#kernel;
     // A container's exit code needs the engine, but nobody waits for that of a killed one.
-    const killed = newGate();
+    const killed = Promise.withResolvers<void>();
     const reported = application.exited.then((exit) =>
-      engine.returned ? Promise.race([engine.returned, killed.opened]).then(() => exit) : exit,
+      engine.returned ? Promise.race([engine.returned, killed.promise]).then(() => exit) : exit,
     );
     const wait = () => reported.then((exit) => this.#agent.sleep(1 + lateMs).then(() => exit));
     const endedWithoutEngine = new Promise<void>((resolve) =>
@@ -94,7 +94,7 @@ export class SimulatedDriver implements Driver {
       endedWithoutEngine,
       ...(lateMs > 0 && { isRunning: () => this.#agent.sleep(1).then(() => application.isRunning) }),
       kill: async (_signal, timeoutMs) => {
-        killed.open();
+        killed.resolve();
         if (this.#agent.alive) this.#kernel.terminate(application, timeoutMs);
         await wait();
       },

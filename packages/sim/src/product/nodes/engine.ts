@@ -1,8 +1,6 @@
-import { type Gate, newGate } from "@steppe/shared";
-
 /** A machine's container engine. Like Docker without `live-restore`, it ends its tasks when it stops. */
 export class SimulatedEngine {
-  #outage: Gate | undefined;
+  #outage: PromiseWithResolvers<void> | undefined;
 
   get isUp(): boolean {
     return this.#outage === undefined;
@@ -10,15 +8,15 @@ export class SimulatedEngine {
 
   /** Resolves at the end of the present outage. */
   get returned(): Promise<void> | undefined {
-    return this.#outage?.opened;
+    return this.#outage?.promise;
   }
 
   stop(): void {
-    this.#outage ??= newGate();
+    this.#outage ??= Promise.withResolvers<void>();
   }
 
   start(): void {
-    this.#outage?.open();
+    this.#outage?.resolve();
     this.#outage = undefined;
   }
 }

@@ -1,5 +1,4 @@
 import { requiredLogVersion } from "@steppe/peers";
-import { groupBy } from "@steppe/shared";
 import { type Change, jobKey, type ReadView } from "@steppe/state";
 import { clientTerminal, type Job, JOB_HISTORY_LOG_VERSION, type JobRun, needsEvaluation } from "@steppe/structs";
 
@@ -65,7 +64,7 @@ export class RunPromises {
     const rule = "remembered runs are bounded";
     if (view.count("jobRuns") > RUN_HISTORY.total_runs)
       this.#story.broken(rule, `${view.count("jobRuns")} runs are stored`);
-    for (const [job, runs] of groupBy(view.scan("jobRuns"), ({ JobID }) => JobID))
+    for (const [job, runs] of Map.groupBy(view.scan("jobRuns"), ({ JobID }) => JobID))
       if (runs.length > RUN_HISTORY.runs_per_job) this.#story.broken(rule, `${job} has ${runs.length} runs`, job);
   }
 }

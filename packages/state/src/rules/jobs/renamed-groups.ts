@@ -1,5 +1,4 @@
 // Which group continues which group of an earlier version. A job file does not say, so the versions are compared.
-import { groupBy } from "@steppe/shared";
 import {
   type Allocation,
   findGroup,
@@ -49,8 +48,8 @@ export function renamedGroups(before: Job, after: Job): Map<string, string> {
   if (!canRename(before) || !canRename(after)) return renamed;
   const [removed, added] = [groupsOnlyIn(before, after), groupsOnlyIn(after, before)];
   for (const traitOf of TRAITS) {
-    const candidates = groupBy([...added], traitOf);
-    for (const [trait, groups] of groupBy([...removed], traitOf)) {
+    const candidates = Map.groupBy([...added], traitOf);
+    for (const [trait, groups] of Map.groupBy([...removed], traitOf)) {
       const successors = candidates.get(trait);
       for (const [at, group] of groups.entries()) {
         const successor = successors?.length === groups.length ? successors[at] : undefined;

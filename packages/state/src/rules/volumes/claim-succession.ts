@@ -1,5 +1,4 @@
 // Keeps tasks with their sticky volumes when a release renames, splits or merges groups.
-import { groupBy } from "@steppe/shared";
 import { findGroup, type TaskGroup, type VolumeClaim, volumeName } from "@steppe/structs";
 import { type Job, jobKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
@@ -81,5 +80,5 @@ function needsBySlot(read: Reader, existing: Job | undefined, job: Job): Need[][
   });
   const rank = ({ reason }: Need): number => REASONS.indexOf(reason);
   needs.sort((a, b) => rank(a) - rank(b) || b.claim.ModifyIndex - a.claim.ModifyIndex);
-  return [...groupBy(needs, ({ group, claim }) => claimSlot(group, claim.AllocIndex, claim.VolumeName)).values()];
+  return [...Map.groupBy(needs, ({ group, claim }) => claimSlot(group, claim.AllocIndex, claim.VolumeName)).values()];
 }

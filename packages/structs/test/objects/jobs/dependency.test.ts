@@ -1,5 +1,5 @@
 import { describe, expect, test } from "@jest/globals";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   canonicalizeJob,
   decodeJob,
@@ -81,9 +81,9 @@ describe("dependencies", () => {
     expect(dependencyCycle(job("web", [{ job: "gone" }]), among())).toBeUndefined();
   });
 
-  test("of jobs that only ever wait for earlier ones are never in a circle; closing one is always found", () => {
+  test("of jobs that only ever wait for earlier ones are never in a circle; closing one is always found", async () => {
     const edges = fc.array(fc.tuple(fc.nat(7), fc.nat(7)), { maxLength: 20 });
-    fc.assert(
+    await fc.assert(
       fc.property(edges, (pairs) => {
         const earlier = (of: number): Dependencies =>
           pairs.filter(([from, to]) => from === of && to < of).map(([, to]) => ({ job: `j${to}` }));

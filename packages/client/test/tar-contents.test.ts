@@ -1,0 +1,62 @@
+import { lstat, mkdir, readdir, readFile, readlink, writeFile } from "node:fs/promises";
+import * as path from "node:path";
+import { gzipSync } from "node:zlib";
+
+import { afterEach, expect, test } from "@jest/globals";
+import { createSync, WriteEntry } from "tar";
+
+import { unpack } from "../src/hooks/artifacts/archives.js";
+import { removeTemporaryDirectories, temporaryDirectory } from "./fixtures.js";
+
+afterEach(removeTemporaryDirectories);
+
+const file = (name: string, text = name, mode = 0o644) => new WriteEntry({ path: name, mode }, text);
+const link = (name: string, linkpath: string) => new WriteEntry({ path: name, type: "SymbolicLink", linkpath });
+
+async function unpacked(entries: WriteEntry[], compress = (bytes: Buffer) => bytes, parent?: string) {
+  const directory = parent ?? (await temporaryDirectory());
+  const [archive, target] = [path.join(directory, "packed.tar"), path.join(directory, "target")];
+  await writeFile(archive, compress(Buffer.concat([...createSync({ preservePaths: true }, entries)])));
+  await mkdir(target);
+  await unpack(archive, { content: "tar", compression: undefined }, target, { bytesMax: 2 ** 20, filesMax: 0 });
+  return target;
+}
+
+test("a symlink may lead to another one, and through a directory and back", async () => {
+  const target = await unpacked([
+    file("lib/lib.so.1.2"),
+    link("lib/lib.so.1", "lib.so.1.2"),
+    link("./lib/lib.so", "lib.so.1"),
+    link("bin/current", "../lib/../lib/lib.so"),
+    link("dangling", "missing/../none"),
+  ]);
+  expect(await readFile(path.join(target, "bin/current"), "utf8")).toBe("lib/lib.so.1.2");
+  expect(await readlink(path.join(target, "lib/lib.so"))).toBe("lib.so.1");
+  expect(await readlink(path.join(target, "dangling"))).toBe("missing/../none");
+});
+
+test("the later of two entries with one name stays", async () => {
+  const target = await unpacked([file("x"), file("a"), link("a", "x"), link("b", "x"), file("b")]);
+  expect(await readlink(path.join(target, "a"))).toBe("x");
+  expect(await readFile(path.join(target, "b"), "utf8")).toBe("b");
+});
+
+test.each([
+  ["a target that leaves by way of another symlink", [link("out", "d/up/.."), link("d/up", "..")], "out"],
+  ["a symlink below a symlink", [link("d/up", ".."), link("d/up/out", ".."), link("d/up/out/x", "y")], "below"],
+  ["a file below a symlink", [link("d/up", ".."), link("out", "d/up/.."), file("out/x")], "out"],
+])("%s is refused, and nothing is written outside", async (_, entries, reason) => {
+  const directory = await temporaryDirectory();
+  await expect(unpacked(entries, undefined, directory)).rejects.toThrow(reason);
+  expect((await readdir(directory)).sort()).toEqual(["packed.tar", "target"]);
+});
+
+test("a file loses its setuid bit, because the agent's user owns it", async () => {
+  const target = await unpacked([file("program", "", 0o4755)]);
+  expect((await lstat(path.join(target, "program"))).mode & 0o7700).toBe(0o700);
+});
+
+test("a compressed archive whose name does not say so is unpacked, within the size limit", async () => {
+  expect(await readdir(await unpacked([file("a")], gzipSync))).toEqual(["a"]);
+  await expect(unpacked([file("a", "a".repeat(2 ** 21))], gzipSync)).rejects.toThrow("larger than 1 MiB");
+});
