@@ -20,6 +20,8 @@ begin() {
 add_libraries_of() {
   ldd "$@" 2>/dev/null | awk '/^\t/ { for (i = 1; i <= NF; i++) if ($i ~ /^\//) print $i }' | sort -u |
     xargs -r cp -L --parents -t "$root"
+  # A library can be in a directory that the loader knows only from this file, as a newer compiler's is.
+  cp --parents /etc/ld.so.cache "$root"
 }
 
 add_program() {
