@@ -14,8 +14,13 @@ import {
 import { FILES, STATUS_ADDRESSES } from "./proxy-files.js";
 import { respond, reverseProxy } from "./reverse-proxy.js";
 
+/** Raise it when the same layout gives another configuration. A running proxy then gets a reload that loses no call. */
+export const CONFIGURATION_REVISION = 1;
+
 /** What the configuration is made from. It changes rarely. */
 export interface Layout {
+  /** The `CONFIGURATION_REVISION` of the process that has chosen the layout. */
+  readonly revision?: number;
   /** They must have passed `routeProblem`: Caddy expands the placeholders in nearly every value. */
   readonly routes: readonly string[];
   /** From `routeSetsOf`, when the layout last changed. */

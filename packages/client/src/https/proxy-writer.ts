@@ -10,7 +10,7 @@ import {
 } from "@steppe/structs";
 
 import type { RecordPart } from "../state/task-records.js";
-import { caddyConfiguration, type Layout } from "./caddy-configuration.js";
+import { caddyConfiguration, CONFIGURATION_REVISION, type Layout } from "./caddy-configuration.js";
 import { DeadInstances } from "./dead-instances.js";
 import type { PortSwitch } from "./port-switch.js";
 import type { ProxyDirectory } from "./proxy-directory.js";
@@ -120,6 +120,8 @@ export class ProxyWriter {
     const prepared = prepare();
     const mayLoad = await this.#beginReload(given, given !== before || isResumed, prepared);
     await prepared;
+    // This version cannot write another one's configuration, and a different text would reload the proxy at once.
+    if (given.revision !== CONFIGURATION_REVISION) return;
     if (!mayLoad || !(await this.#host.isInCharge())) return;
     // The configuration is last, because it refers to the others.
     await this.#host.files.write(new Map([[INGRESS_CONFIGURATION_FILE, this.#configurationText(given)]]));
@@ -148,6 +150,7 @@ export class ProxyWriter {
     // A server of 0.2.0 sends no settings, and its agent has recorded no routes.
     const settings = routes.Proxy ?? before?.settings;
     const layout = (): Omit<Layout, "password"> => ({
+      revision: CONFIGURATION_REVISION,
       routes: configuredRoutes(routes, before?.routes ?? []),
       ...(settings && { settings }),
       // The renewal of a certificate in memory takes a reload, which must not delay any call.

@@ -31,16 +31,19 @@ const PROXY = {
 };
 
 /** Matches nothing. By default Caddy would send a GET that crashes its instance to all the others too. */
-const ONLY_IF_NOT_SENT = { retry_match: [{ not: [{}] }], retries: 8 };
+const ONLY_IF_NOT_SENT = { retry_match: [{ not: [{}] }] };
 
 /** Tries each instance that has not failed lately. */
 const FIRST_ATTEMPTS = {
   ...PROXY,
-  load_balancing: { selection_policy: { policy: "least_conn" }, ...ONLY_IF_NOT_SENT },
+  load_balancing: { selection_policy: { policy: "least_conn" }, ...ONLY_IF_NOT_SENT, retries: 8 },
   health_checks: { passive: { fail_duration: "5s" } },
 };
 
-/** Tries all instances, because a few malformed requests can make each of them fail. */
+/**
+ * Tries all instances, because a few malformed requests can make each of them fail. Each attempt looks them up again,
+ * and the attempts last until the crash of the only instance has given the route another.
+ */
 const LAST_ATTEMPTS = {
   ...PROXY,
   // Caddy uses these while the resolver does not run.

@@ -96,6 +96,7 @@ function testProxy(tenantCount: number): void {
       { Domain: "paths.test", Instances: [], Paths, HasOnlyPaths: true },
       { Domain: "crash.test", Instances: await Promise.all([1, 2, 3].map((at) => instance(`crash${at}`))) },
       { Domain: "half.test", Instances: [{ Address: "127.0.0.1", Port: 9 }, web] },
+      { Domain: "crashed.test", Instances: [{ Address: "127.0.0.1", Port: 7 }] },
       { Domain: "silent.test", Instances: [await instance("hanging", "127.0.0.7")] },
       ...(await Promise.all(
         ["fragile", "counted"].map(async (name) => ({ Domain: `${name}.test`, Instances: [await instance(name)] })),
@@ -203,6 +204,16 @@ function testProxy(tenantCount: number): void {
       );
     expect(received.filter((line) => line === "fragile POST /reset")).toHaveLength(3);
     expect(await curl("https://fragile.test/", "-d", "+order")).toBe("fragile+order 200");
+  });
+
+  test("holds a request that its only instance refuses, until the route has another or 4 seconds are over", async () => {
+    expect(await curl("https://crashed.test/", "-d", "+order")).toMatch(/502$/);
+    const response = curl("https://crashed.test/", "-d", "+order");
+    // The time that a crash can take to reach the proxy through the servers.
+    await sleep(2000);
+    routeOf("crashed.test").Instances = routeOf("shop.test").Instances;
+    update();
+    expect(await response).toBe("web+order 200");
   });
 
   test("repeats a GET that breaks its instance only once, and logs the reason", async () => {

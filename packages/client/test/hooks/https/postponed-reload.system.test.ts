@@ -1,5 +1,5 @@
 // The hook with a proxy of 0.2.0, whose first reload has no drain. The test is that proxy, on this file's own port 80.
-import { existsSync, mkdirSync, readFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
 
@@ -10,6 +10,7 @@ import { INGRESS_CONFIGURATION_FILE, INGRESS_JOB } from "@steppe/structs";
 import { missingPrograms, missingRoot, unlessMissing } from "../../../../../test/support/prerequisite.js";
 import { until } from "../../../../../test/support/until.js";
 import { httpsHook } from "../../../src/hooks/https/hook.js";
+import { certifiedDomains } from "../../../src/https/proxy-files.js";
 import { writeLayout } from "../../../src/https/proxy-record.js";
 import { removeTemporaryDirectories, temporaryDirectory } from "../../fixtures.js";
 
@@ -81,4 +82,24 @@ test("an agent that hangs while it saves a standby's layout keeps the one that t
     };
     await until(async () => (await hook.ensure(), !existsSync(layoutFile)), "the takeover");
     expect(saved.slice(0, 2)).toEqual([["first.test"], ["second.test"]]);
+  }));
+
+test("a proxy with an earlier version's configuration gets a reload, although its layout is the same", () =>
+  withHook(async ({ hook, record, fileOf }) => {
+    record.value = { ...record.value, routes: ["shop.test"], ...certifiedDomains(ROUTES, []), addresses: [] };
+    await until(async () => (await hook.ensure(), existsSync(fileOf(INGRESS_CONFIGURATION_FILE))), "the reload");
+    expect(record.value.former).toMatchObject({ routes: ["shop.test"] });
+  }));
+
+test("a proxy keeps an earlier version's configuration while it cannot be reloaded", () =>
+  withHook(async ({ hook, scene, record, fileOf }) => {
+    const file = fileOf(INGRESS_CONFIGURATION_FILE);
+    // The test never listens on the new addresses, so this first reload does not end.
+    await until(async () => (await hook.ensure(), existsSync(file)), "the first reload");
+    record.value = { ...record.value, revision: undefined };
+    writeFileSync(file, "earlier");
+    scene.handOver();
+    rmSync(fileOf("routes/shop.test"));
+    await until(async () => (await hook.ensure(), existsSync(fileOf("routes/shop.test"))), "the route's file");
+    expect(readFileSync(file, "utf8")).toBe("earlier");
   }));
