@@ -285,6 +285,8 @@ unlessMissing(runsJava.detected ? undefined : runsJava.description).describe("ja
       });
       const task = await preparedTask({
         allocationId: random.uuid(),
+        // A machine can have several versions, and the class needs that of this `javac`.
+        env: { PATH: process.env.PATH },
         config: { class_path: "/local", class: "Hello", jvm_options: ["-Xmx32m", "-Dwho=me"], args: ["a", "b c"] },
         resources: { cpuShares: 500, cpuFraction: 0.5, cores: [], memoryMB: 256, memoryMaxMB: 0 },
       });
