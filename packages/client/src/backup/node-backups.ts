@@ -83,7 +83,7 @@ export class NodeBackups {
   async #save(workspace: Workspace, namespace: string, wanted: readonly VolumeToSave[]): Promise<BackupWorkResult> {
     const { volumes, node, runners, clock } = this.options;
     // A task that the agent has yet to find again could not be paused.
-    const recovered = Promise.all([...runners()].map(({ recovery }) => recovery.promise)).then(() => undefined);
+    const recovered = Promise.all([...runners()].map((runner) => runner.recovered)).then(() => undefined);
     await pause(clock, RECOVERY_WAIT_MS, workspace.signal, recovered);
     const [sources, refusals]: [Source[], string[]] = [[], []];
     for (const each of wanted) {

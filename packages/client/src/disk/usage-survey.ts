@@ -132,7 +132,7 @@ export class UsageSurvey {
     this.#measuring.add(runner.id);
     try {
       // Right after the agent's start, the driver has not yet found the task's container.
-      await pause(clock, RECOVERY_WAIT_MS, signal, runner.recovery.promise);
+      await pause(clock, RECOVERY_WAIT_MS, signal, runner.recovered);
       const { keptPaths, openFiles, ...amounts } = await this.#walks.run(
         () => measureAllocation(runner, this.#disk, view, signal),
         signal,

@@ -159,7 +159,7 @@ export class NodeApi {
     if (runner === undefined) throw errors.unknownAllocation({ id });
     // Right after the agent's start, a task that runs would otherwise be reported as not running.
     const { signal: aborted = new AbortController().signal } = request;
-    await pause(this.#options.clock, RECOVERY_WAIT_MS, aborted, runner.recovery.promise);
+    await pause(this.#options.clock, RECOVERY_WAIT_MS, aborted, runner.recovered);
     return await this.#allocation[name as AllocationEndpoint](runner, request);
   }
 

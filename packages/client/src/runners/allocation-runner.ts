@@ -52,8 +52,8 @@ export class AllocationRunner implements AllocationContext {
   readonly isRestored: boolean;
   /** Resolves when all tasks have exited and the hooks have stopped, or when the agent has detached from the tasks. */
   readonly done: Promise<void>;
-  /** Opens when the agent knows which tasks of an earlier agent still run. */
-  readonly recovery = Promise.withResolvers<void>();
+  /** Resolves when the agent knows which tasks of an earlier agent still run. */
+  readonly recovered: Promise<void>;
   readonly #context: RunnerContext;
   readonly #tasks: AllocationTasks;
   readonly #hooks: AllocationHooks;
@@ -72,6 +72,7 @@ export class AllocationRunner implements AllocationContext {
   #healthAfterStop: PresentHealth | undefined;
   #detached = false;
   #isDone = false;
+  readonly #recovery = Promise.withResolvers<void>();
   readonly #done = Promise.withResolvers<void>();
 
   constructor(context: RunnerContext, allocation: Allocation, stored?: StoredProgress) {
@@ -85,6 +86,7 @@ export class AllocationRunner implements AllocationContext {
     this.#confirmed = !this.isRestored;
     this.directory = context.directoryOf?.(this.id) ?? new AllocationDirectory({ ...context, allocationId: this.id });
     this.done = this.#done.promise;
+    this.recovered = this.#recovery.promise;
     this.#tasks = new AllocationTasks({
       group: () => this.#group,
       createTask: (options) => this.#createTask(options),
@@ -375,7 +377,7 @@ export class AllocationRunner implements AllocationContext {
   #begin(): void {
     const { all } = this.#tasks;
     if (all.some((task) => task.recovering)) return;
-    this.recovery.resolve();
+    this.#recovery.resolve();
     if (this.#begun || this.terminal || this.awaitsServers || this.#tasks.halted) return;
     this.#begun = true;
     this.#watchHealth();
