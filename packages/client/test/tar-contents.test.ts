@@ -13,10 +13,12 @@ afterEach(removeTemporaryDirectories);
 const file = (name: string, text = name, mode = 0o644) => new WriteEntry({ path: name, mode }, text);
 const link = (name: string, linkpath: string) => new WriteEntry({ path: name, type: "SymbolicLink", linkpath });
 
-async function unpacked(entries: WriteEntry[], compress = (bytes: Buffer) => bytes, parent?: string) {
+const hardLink = (name: string, linkpath: string) => new WriteEntry({ path: name, type: "Link", linkpath });
+
+async function unpacked(entries: WriteEntry[], change = (bytes: Buffer) => bytes, parent?: string) {
   const directory = parent ?? (await temporaryDirectory());
   const [archive, target] = [path.join(directory, "packed.tar"), path.join(directory, "target")];
-  await writeFile(archive, compress(Buffer.concat([...createSync({ preservePaths: true }, entries)])));
+  await writeFile(archive, change(Buffer.concat([...createSync({ preservePaths: true }, entries)])));
   await mkdir(target);
   await unpack(archive, { content: "tar", compression: undefined }, target, { bytesMax: 2 ** 20, filesMax: 0 });
   return target;
@@ -24,6 +26,7 @@ async function unpacked(entries: WriteEntry[], compress = (bytes: Buffer) => byt
 
 test("a symlink may lead to another one, and through a directory and back", async () => {
   const target = await unpacked([
+    new WriteEntry({ path: "./", type: "Directory", mode: 0o755 }),
     file("lib/lib.so.1.2"),
     link("lib/lib.so.1", "lib.so.1.2"),
     link("./lib/lib.so", "lib.so.1"),
@@ -35,6 +38,26 @@ test("a symlink may lead to another one, and through a directory and back", asyn
   expect(await readlink(path.join(target, "dangling"))).toBe("missing/../none");
 });
 
+test("a hard link may lead to a symlink, to itself, and to a name with a colon", async () => {
+  const links = [link("soft", "c:file"), hardLink("second", "./soft"), hardLink("hard", "c:file")];
+  const target = await unpacked([file("c:file"), hardLink("./c:file", "c:file"), ...links]);
+  expect(await readlink(path.join(target, "second"))).toBe("c:file");
+  for (const name of ["second", "hard"]) expect(await readFile(path.join(target, name), "utf8")).toBe("c:file");
+});
+
+test("an archive may lack its end marker, but not a part of a header or of a file", async () => {
+  const upTo = (length: number) => unpacked([file("a"), file("b")], (bytes) => bytes.subarray(0, length));
+  expect(await readdir(await upTo(2048))).toEqual(["a", "b"]);
+  for (const length of [1100, 1536, 1537]) await expect(upTo(length)).rejects.toThrow("truncated");
+});
+
+test("two names that are not UTF-8 do not become one file", async () => {
+  // The names get the same checksum as before.
+  const inLatin1 = (bytes: Buffer) =>
+    Buffer.from(bytes.toString("latin1").replace("~~x", "\xfc\0x").replace("{{x", "\xf6\0x"), "latin1");
+  await expect(unpacked([file("M~~x", ""), file("M{{x", "")], inLatin1)).rejects.toThrow("not UTF-8");
+});
+
 test("the later of two entries with one name stays", async () => {
   const target = await unpacked([file("x"), file("a"), link("a", "x"), link("b", "x"), file("b")]);
   expect(await readlink(path.join(target, "a"))).toBe("x");
@@ -44,6 +67,7 @@ test("the later of two entries with one name stays", async () => {
 test.each([
   ["a target that leaves by way of another symlink", [link("out", "d/up/.."), link("d/up", "..")], "out"],
   ["a symlink below a symlink", [link("d/up", ".."), link("d/up/out", ".."), link("d/up/out/x", "y")], "below"],
+  ["a hard link that moves a symlink up", [link("d/up", ".."), hardLink("out", "d/up")], "out"],
   ["a file below a symlink", [link("d/up", ".."), link("out", "d/up/.."), file("out/x")], "out"],
 ])("%s is refused, and nothing is written outside", async (_, entries, reason) => {
   const directory = await temporaryDirectory();

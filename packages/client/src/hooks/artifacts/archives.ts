@@ -6,9 +6,10 @@ import { pipeline } from "node:stream/promises";
 
 import { limitBytes } from "@steppe/api";
 import { type Compression, compressionOf, DECOMPRESSORS, joinInside, linuxErrors } from "@steppe/linux";
+import type { EntryData } from "tar";
 
 import { expandSparseFiles } from "./sparse-tar.js";
-import { createSymlinks, inspectTar } from "./tar-contents.js";
+import { createSymlinks, inspectTar, prepareEntry } from "./tar-contents.js";
 
 /** The format of an archive: `tar`, `zip`, or a single compressed file. */
 export interface ArchiveKind {
@@ -106,7 +107,7 @@ async function unpackTar(file: string, directory: string, limits: UnpackLimits):
     if (found.escaping !== undefined) throw linuxErrors.escapesDirectory({ path: found.escaping });
     if (found.skipped !== undefined) throw new Error(`the entry ${found.skipped} has a type that cannot be unpacked`);
     assertFileCount(found.files, limits);
-    const filter = (_: string, { type }: { type: string }): boolean => type !== "SymbolicLink";
+    const filter = (_: string, entry: EntryData): boolean => prepareEntry(entry, found);
     await tar.extract({ file: found.file, cwd: directory, strict: true, preserveOwner: false, filter });
     await createSymlinks(directory, found.symlinks);
   } finally {

@@ -6,6 +6,7 @@ import { isWithin, linuxErrors } from "@steppe/linux";
 import type { EntryData } from "tar";
 
 const CHUNK_BYTES = 1024 * 1024;
+const REPLACEMENT_CHARACTER = "\uFFFD";
 
 export interface TarContents {
   readonly file: string;
@@ -21,32 +22,58 @@ export interface TarContents {
 
 const leadsOut = (entry: string): boolean => path.normalize(entry).split("/")[0] === "..";
 
+const nameOf = (entry: string): string => path.relative("/", `/${entry}`);
+
 export async function inspectTar(file: string): Promise<TarContents> {
   const found: TarContents = { file, files: 0, hasSparseFiles: false, symlinks: new Map() };
+  const undecodable = new Set<string>();
   for await (const { path: entry, type, linkpath = "", ignore } of entriesOf(file)) {
     // A volume header is the archive's label, and no file.
     if (type === "TapeVolumeHeader") continue;
     found.hasSparseFiles ||= type === "SparseFile";
     if (ignore) found.skipped ??= entry;
     found.files++;
-    const link = type === "SymbolicLink" ? path.join(path.dirname(entry), linkpath) : linkpath;
+    if (type !== "Link" && undecodable.has(entry))
+      throw new Error(`two entries would get the name ${entry}, because their names are not UTF-8: rename them`);
+    if (entry.includes(REPLACEMENT_CHARACTER)) undecodable.add(entry);
+    // A hard link to a symlink is another symlink with the same target.
+    const target =
+      type === "Link" ? found.symlinks.get(nameOf(linkpath)) : type === "SymbolicLink" ? linkpath : undefined;
+    const link = target === undefined ? linkpath : path.join(path.dirname(entry), target);
     const absolute = path.isAbsolute(entry) || path.isAbsolute(linkpath);
     if (absolute || leadsOut(entry) || leadsOut(link)) found.escaping ??= entry;
-    const name = path.relative("/", `/${entry}`);
-    if (type === "SymbolicLink") found.symlinks.set(name, linkpath);
-    else found.symlinks.delete(name);
+    if (target === undefined) found.symlinks.delete(nameOf(entry));
+    else found.symlinks.set(nameOf(entry), target);
   }
   return found;
 }
 
-/** The library's own list leaves out the entries whose type it does not know. */
+/** The library's own list leaves out the entries whose type it does not know, and accepts a truncated header. */
 async function* entriesOf(file: string): AsyncGenerator<EntryData> {
   const { Parser } = await import("tar");
   const parser = new Parser();
-  for await (const chunk of createReadStream(file, { highWaterMark: CHUNK_BYTES })) {
+  const input = createReadStream(file, { highWaterMark: CHUNK_BYTES });
+  for await (const chunk of input) {
     parser.push(chunk as Buffer);
-    for (let event = parser.next(); event; event = parser.next()) if (event.type === "entry") yield event.entry;
+    for (let event = parser.next(); event; event = parser.next()) {
+      if (event.type === "end") return;
+      if (event.type === "entry") yield event.entry;
+    }
   }
+  // Some programs write no end marker, so an archive may end after any whole entry.
+  if (parser.position > 0 && parser.position < input.bytesRead) throw new Error("the archive is truncated");
+}
+
+/** Returns whether the library is to extract the entry. */
+export function prepareEntry(entry: EntryData, { symlinks }: TarContents): boolean {
+  const { type, path: name, linkpath = "" } = entry;
+  if (type === "SymbolicLink") return false;
+  // GNU tar stores a file that it is given twice as a hard link to itself.
+  if (type === "Link" && (nameOf(linkpath) === nameOf(name) || symlinks.has(nameOf(name)))) return false;
+  // The library would take the start of `c:name` for a drive letter.
+  entry.path = `./${name}`;
+  if (type === "Link") entry.linkpath = `./${linkpath}`;
+  return true;
 }
 
 /**
