@@ -410,13 +410,14 @@ class Rollout {
     if (waitedMs <= FAILING_CHECK_PATIENCE_MS) return undefined;
     const group = findGroup(this.version, name);
     const cause = engineWaitOf(allocation) ?? databaseWaitOf(allocation) ?? this.#absenceText(name);
-    const hasLostHealth =
-      cause === undefined && named(this.#changed, name) && canariesOf(group) > 0 && failsCheckSincePassing(allocation);
+    const isNew = named(this.#changed, name) !== undefined || this.#isLateFailure(name);
+    const hasLostHealth = cause === undefined && isNew && canariesOf(group) > 0 && failsCheckSincePassing(allocation);
     const allowedMs = hasLostHealth ? FAILING_CHECK_PATIENCE_MS : startTimeMs(group);
     const isOverdue = waitedMs > allowedMs && (this.#isReplacement(name) || !this.#isDeploying);
     if (!isOverdue) return undefined;
     if (cause === undefined && now.restarts > seen.restarts) return crashText(allocation);
-    if (cause === undefined && allocation.DeploymentStatus?.Healthy) return "was healthy, and fails its check since";
+    if (cause === undefined && allocation.DeploymentStatus?.Healthy)
+      return "was healthy, and now its check fails or hangs";
     return `does not become healthy. ${cause ?? "If it needs longer, raise `start_period` of its `healthcheck`"}`;
   }
 

@@ -79,7 +79,7 @@ test.each(["unhealthy", "unknown"])("a new copy that is %s after it was healthy 
   Object.assign(canary, { Health, StartedAt: "2026-01-01T00:00:00Z" });
   main.allocations.at(-1).TaskStates.worker.StartedAt = canary.StartedAt;
   expect([commandAt(0).step, commandAt(20).step]).toEqual(["wait", "wait"]);
-  expect(commandAt(21)).toEqual({ step: "failed", text: expect.stringContaining("web was healthy, and fails") });
+  expect(commandAt(21)).toEqual({ step: "failed", text: expect.stringContaining("web was healthy, and now") });
 });
 
 test("an old copy that fails is not kept", () => {

@@ -82,6 +82,16 @@ test("a release that the run still waits for is reverted, although its deploymen
   expect(look.revert()).toEqual({ kind: "register", image: "app:1" });
 });
 
+test("a check that begins to fail after the deployment's success gets 20 seconds, and not the time of a start", () => {
+  const look = startRelease(false);
+  Object.assign(look.version.TaskGroups[0].Update, { Canary: 1 });
+  look.copy.DeploymentStatus = { Healthy: true };
+  look(10, "healthy", 0);
+  look.version.Stable = true;
+  expect([look(11, "unhealthy", 0).verdict, look(30, "unhealthy", 0).verdict]).toEqual(["wait", "wait"]);
+  expect(look(32, "unhealthy", 0)).toEqual({ verdict: "failed", text: expect.stringContaining("fails or hangs") });
+});
+
 test.each([
   [0, /raise `start_period`/],
   [2, /^web keeps crashing$/m],
