@@ -72,7 +72,7 @@ export async function readArchive(file: FileHandle, name: string): Promise<Archi
     for (const [at, path] of paths.entries()) blobs.push(await blobOf(file, find(path), digests[at] ?? ""));
     return { digest, config, architecture, blobs };
   } catch (error) {
-    const reason = `cannot read ${name} as an archive of \`docker save\`: ${errorMessage(error)}`;
+    const reason = `cannot read the archive of ${name}, which must come from \`docker save\`: ${errorMessage(error)}`;
     throw errors.invalid({ reason }, error);
   }
 }
