@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { delimiter } from "node:path";
 
-import { cachedNode, NODE_VERSION } from "../package/node.mjs";
+import { cachedNode } from "../package/node.mjs";
 
 /** Where .ci/install puts the programs that Debian does not have. */
 const INSTALLED_PROGRAMS = "/var/cache/steppe-tests/programs/bin";
@@ -19,7 +19,6 @@ export const SYSTEM_NOTICE = `As far as the machine's programs and your rights a
 
 /** The program of the Node that the packages bring. Outside of CI, this Node stands in if that cannot be downloaded. */
 export function findPackagedNode() {
-  if (process.versions.node === NODE_VERSION) return process.execPath;
   try {
     return cachedNode();
   } catch (error) {
