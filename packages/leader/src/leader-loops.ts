@@ -30,6 +30,7 @@ import { Drainer } from "./nodes/drainer.js";
 import { FailedEngines } from "./nodes/failed-engines.js";
 import { Heartbeats, type MachineProbe } from "./nodes/heartbeats.js";
 import { LostAddresses } from "./nodes/lost-addresses.js";
+import { NodeShutdowns } from "./nodes/node-shutdowns.js";
 import { LostServices } from "./services/lost-services.js";
 import { VariableLocks } from "./variables/variable-locks.js";
 
@@ -104,6 +105,7 @@ export class LeaderLoops {
       new MissedEvaluations(context, this.#dryRuns, missedSystemJobs),
       new DisconnectedNodes(context),
       new FailedEngines(context),
+      new NodeShutdowns(context),
       new LostServices(context),
       new LostAddresses(context),
       new ClusterNetworkLoop(context),

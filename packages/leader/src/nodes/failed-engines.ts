@@ -1,9 +1,7 @@
-import { allowsRescheduling, planRebalance } from "@steppe/scheduler";
-import { EventLoopSlices } from "@steppe/shared";
-import { type Change, jobKey, type ReadView } from "@steppe/state";
+import { allowsRescheduling } from "@steppe/scheduler";
+import type { Change, ReadView } from "@steppe/state";
 import {
   type Allocation,
-  EvalTrigger,
   failedEngines,
   findGroup,
   isUnreachableNode,
@@ -13,17 +11,14 @@ import {
   waitsForEngine,
 } from "@steppe/structs";
 
-import { moveAllocations } from "../allocations/move-allocations.js";
+import { moveToOtherNodes } from "../allocations/move-to-other-nodes.js";
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
 
 /** A restart or an upgrade of the engine normally takes less. */
 const GRACE_MS = 30_000;
 
-/**
- * Moves the allocations that wait for a node's container engine, as a rebalance does. One that has nowhere else to go
- * stays, and so keeps its disk. A key is the ID of a node.
- */
+/** Moves the allocations that wait for a node's container engine. A key is the ID of a node. */
 export class FailedEngines implements Reconciler {
   readonly name = "failed-engines";
   readonly pace: Pace = {};
@@ -43,21 +38,10 @@ export class FailedEngines implements Reconciler {
   }
 
   async reconcile([nodeID = ""]: readonly string[], run: LoopRun): Promise<void> {
-    const { state, clock, random } = this.#context;
-    if (!hasFailedEngine(state.get("nodes", nodeID))) return;
+    if (!hasFailedEngine(this.#context.state.get("nodes", nodeID))) return;
     // Another node may get room.
     run.enqueue(nodeID, GRACE_MS);
-    const view = state.snapshotView();
-    const stuck = stuckOn(view, nodeID);
-    const jobs = new Set(stuck.flatMap(({ Namespace, JobID }) => view.get("jobs", jobKey(Namespace, JobID)) ?? []));
-    const planning = planRebalance(view, jobs, random, new Set(stuck.map(({ ID }) => ID)));
-    const { Moves } = await new EventLoopSlices(clock).run(planning);
-    const targets = new Map(Moves.map(({ AllocID, NodeID }) => [AllocID, NodeID]));
-    const moving = stuckOn(state, nodeID).filter(({ ID }) => targets.has(ID));
-    if (moving.length === 0 || run.signal.aborted) return;
-    await moveAllocations(this.#context, moving, EvalTrigger.nodeUpdate, ({ ID }) => ({
-      MoveTo: targets.get(ID) ?? "",
-    }));
+    await moveToOtherNodes(this.#context, (view) => stuckOn(view, nodeID), run.signal);
   }
 }
 

@@ -86,6 +86,7 @@ function canGoBack({ rules, model, copies, nodes }: Group, canary: Copy): boolea
 function awaitsReplacement({ copies, rules, model }: Group, old: Copy): boolean {
   const wasAskedToMove =
     model.hasHappened("rebalance", rules.id, 0) ||
+    model.hasHappened("shutdown", old.nodeID, 0) ||
     model
       .node(old.nodeID)
       .between(0)

@@ -41,6 +41,7 @@ export type Incident =
   | "cancelQueue"
   | "deleteClaim"
   | "nodeAway"
+  | "shutdown"
   | "journalLost"
   | "eviction"
   | "rebalance"

@@ -114,8 +114,9 @@ function replaceDisk(scenario: Scenario, machine: Machine, downSeconds: number):
 }
 
 async function shutDown(scenario: Scenario, machine: Machine, downSeconds: number): Promise<void> {
-  const { nodes, story } = scenario.parts;
+  const { nodes, story, model } = scenario.parts;
   story.tell(`${machine.name} shuts down, and is then off for ${downSeconds} s`);
+  model.note("shutdown", machine.settings.id);
   inBackground(nodes.shutDown(machine));
   while (machine.shutdownMs !== undefined) await scenario.sleep(100);
   scenario.later(downSeconds, () => nodes.boot(machine));

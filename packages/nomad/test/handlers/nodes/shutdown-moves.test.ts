@@ -1,0 +1,85 @@
+// The test is the nodes. The machine of a service's only copy announces its shutdown.
+import { afterEach, expect, test } from "@jest/globals";
+import { NODE_FEATURES, SHUTDOWN_ATTRIBUTE } from "@steppe/structs";
+
+import { A, B, BeatingCluster, C, jobOf } from "./beating-cluster.js";
+
+let cluster: BeatingCluster;
+afterEach(() => cluster.loops.stop());
+
+const Migrate = { StartFirst: true };
+const healthy = () => ({
+  DeploymentStatus: { Healthy: true, Timestamp: new Date(cluster.clock.nowMs()).toISOString() },
+});
+const liveIDs = () => cluster.live("web").map(({ ID }) => ID);
+
+/** Returns the copy whose machine shuts down, and the one that has been placed a second later. */
+async function shutDown(group = {}, nodes = [A, B]) {
+  cluster = await BeatingCluster.start({ nodes });
+  const before = await cluster.run(jobOf("web", { Migrate, ...group }));
+  const [original] = before;
+  await cluster.addNode(original.NodeID, NODE_FEATURES, { [SHUTDOWN_ATTRIBUTE]: "true" });
+  await cluster.pass(1);
+  const replacement = cluster.allocations("web").find(({ ID }) => !before.some((one) => one.ID === ID));
+  return { original, replacement };
+}
+
+async function stayAway(nodeID: string): Promise<void> {
+  cluster.cutOff(nodeID);
+  await cluster.secondsUntil(nodeID, "down");
+  await cluster.pass(2);
+}
+
+/** After a boot the node reports its copy before the tasks have started again. */
+async function boot(original): Promise<void> {
+  cluster.reconnect(original.NodeID);
+  await cluster.addNode(original.NodeID);
+  await cluster.report(original, "pending");
+  await cluster.pass(3);
+}
+
+test("the replacement is placed at once, and is the only copy after the reboot", async () => {
+  const { original, replacement } = await shutDown();
+  expect(replacement.NodeID).not.toBe(original.NodeID);
+  await cluster.report(replacement, "running", healthy());
+  await stayAway(original.NodeID);
+  await boot(original);
+  expect([liveIDs(), cluster.allocations("web").length]).toEqual([[replacement.ID], 2]);
+});
+
+test("a new leader places no second replacement, and neither does the loss of the node", async () => {
+  const { original, replacement } = await shutDown();
+  cluster.elect();
+  await cluster.pass(3);
+  await stayAway(original.NodeID);
+  expect([liveIDs(), cluster.allocations("web").length]).toEqual([[replacement.ID], 2]);
+});
+
+test("after a quick reboot the copy runs until its replacement is healthy", async () => {
+  const { original, replacement } = await shutDown();
+  await boot(original);
+  expect(liveIDs()).toContain(original.ID);
+  await cluster.report(replacement, "running", healthy());
+  await cluster.pass(2);
+  expect(liveIDs()).toEqual([replacement.ID]);
+});
+
+test.each(["pending", "failed"])("a node that was down keeps the copy if the replacement is %s", async (status) => {
+  const { original, replacement } = await shutDown();
+  await cluster.report(replacement, status);
+  await stayAway(original.NodeID);
+  await boot(original);
+  expect(liveIDs()).toEqual([original.ID]);
+});
+
+test.each([
+  ["another copy serves", { Count: 2, Constraints: [{ Operand: "distinct_hosts" }] }, [A, B, C]],
+  ["there is no other node", {}, [A]],
+  ["two copies must not run at once", { Migrate: {} }, undefined],
+  ["it has a fixed port", { Networks: [{ ReservedPorts: [{ Label: "http", Value: 8080 }] }] }, undefined],
+  ["its group waits for its node", { Disconnect: { LostAfter: 3600e9 } }, undefined],
+])("a copy stays if %s", async (_, group, nodes) => {
+  const { original, replacement } = await shutDown(group, nodes);
+  expect(replacement).toBeUndefined();
+  expect(cluster.server.state.get("allocations", original.ID).DesiredTransition?.Migrate).toBeFalsy();
+});
