@@ -29,7 +29,6 @@ export function missingTools(arches) {
   const toolchains = arches.map(toolchainOf);
   const programs = [
     { path: "dpkg-deb", from: "dpkg" },
-    { path: "go", from: "golang-go" },
     ...["tar", "gzip", "patchelf"].map((name) => ({ path: name, from: name })),
     ...toolchains.map(({ strip }) => strip),
   ];
@@ -43,9 +42,8 @@ export function missingTools(arches) {
   return `Not found: ${missing.map(({ path }) => path).join(", ")}. On Debian: apt-get install ${packages.join(" ")}`;
 }
 
-/** From 1.21 on, Go downloads the newer version that restic needs. */
 function oldGo() {
-  const [, minor] = /go1\.(\d+)/.exec(spawnSync("go", ["version"], { encoding: "utf8" }).stdout) ?? [];
-  if (Number(minor) >= 21) return undefined;
-  return "restic needs Go 1.21 or newer. On Debian 12: apt-get install -t bookworm-backports golang-go";
+  const [, minor] = /go1\.(\d+)/.exec(spawnSync("go", ["version"], { encoding: "utf8" }).stdout ?? "") ?? [];
+  if (Number(minor) >= 27) return undefined;
+  return "The build of restic needs Go 1.27 or newer, which https://go.dev/dl has";
 }
