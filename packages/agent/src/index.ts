@@ -12,4 +12,4 @@ export { createLogger } from "./logging/logger.js";
 export type { StopOptions } from "./parts.js";
 export { type AgentArguments, checkAgentProcess, runAgentProcess } from "./process.js";
 export { findSavedState } from "./saved-state.js";
-export { inspectArchive, repositoryOf } from "@steppe/backup";
+export { inspectArchive, repositoryOf, verifyArchive } from "@steppe/backup";

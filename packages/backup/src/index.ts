@@ -2,6 +2,7 @@ export { restoreSnapshot, saveSnapshot } from "./requests.js";
 export { freeDiskBytes } from "./disk-space.js";
 export { estimateStateBytes, heapBudgetBytes, stateLimitBytes } from "./heap-budget.js";
 export { inspectArchive } from "./inspect.js";
+export { verifyArchive } from "./open-archive.js";
 export { isRestoring, restoreOpenArchive } from "./restore.js";
 export { SnapshotSchedule } from "./schedule.js";
 export { expiredSnapshots } from "./expiry.js";

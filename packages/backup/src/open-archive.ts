@@ -86,10 +86,27 @@ function isDamage(error: unknown): boolean {
   return String((error as NodeJS.ErrnoException).code).startsWith("Z_");
 }
 
+/** Reads an uncompressed archive to its end. Throws `archiveInvalid` if a file is missing or has a wrong checksum. */
+export async function verifyArchive(tar: AsyncIterable<Buffer>): Promise<void> {
+  const summarize = async (state: AsyncIterable<Buffer>): Promise<void> => {
+    for await (const _ of state);
+  };
+  await readVerified(tar, { stateBytesMax: Infinity, summarize });
+}
+
 async function receive<Summary>(
   tar: AsyncIterable<Buffer>,
-  { stateBytesMax, summarize }: OpenOptions<Summary>,
+  options: OpenOptions<Summary>,
 ): Promise<{ metadata: ArchiveMetadata; summary: Summary }> {
+  const { metadataName, metadataBytes, stateBytes, summary } = await readVerified(tar, options);
+  // Later checks of memory and disk rely on the size, so it is the measured one.
+  return { metadata: { ...parseMetadata(metadataName, metadataBytes), Size: stateBytes }, summary };
+}
+
+async function readVerified<Summary>(
+  tar: AsyncIterable<Buffer>,
+  { stateBytesMax, summarize }: Pick<OpenOptions<Summary>, "stateBytesMax" | "summarize">,
+): Promise<{ metadataName: string; metadataBytes: Buffer; stateBytes: number; summary: Summary }> {
   const sums = new Map<string, string>();
   const small = new Map<string, Buffer>();
   let summary: Summary | undefined;
@@ -106,9 +123,8 @@ async function receive<Summary>(
   }
   const metadataName = small.has(METADATA.consul) ? METADATA.consul : METADATA.steppe;
   checkSums(sums, small.get(SUMS)?.toString(), metadataName);
-  const metadata = parseMetadata(metadataName, small.get(metadataName) ?? Buffer.alloc(0));
-  // Later checks of memory and disk rely on the size, so it is the measured one.
-  return { metadata: { ...metadata, Size: stateBytes }, summary: summary as Summary };
+  const metadataBytes = small.get(metadataName) ?? Buffer.alloc(0);
+  return { metadataName, metadataBytes, stateBytes, summary: summary as Summary };
 }
 
 async function* limited(tar: AsyncIterable<Buffer>, bytesMax: () => number): AsyncGenerator<Buffer> {

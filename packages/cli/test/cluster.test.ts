@@ -1,3 +1,4 @@
+import { createHash } from "node:crypto";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import type { RequestListener } from "node:http";
 import { tmpdir } from "node:os";
@@ -5,7 +6,7 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 
 import { afterAll, expect, test } from "@jest/globals";
-import { create } from "tar";
+import { create, createSync, WriteEntry } from "tar";
 
 import { answeredCall } from "./answered-call.js";
 import { call, type Shown } from "./transcript.js";
@@ -76,11 +77,27 @@ test("a snapshot that breaks off leaves the file that was there", async () => {
   expect([readFileSync(path, "hex"), readdirSync(directory)]).toEqual([yesterday, ["state.snap"]]);
 });
 
-test("a snapshot whose end is missing is not shown as if it were whole", async () => {
+const METADATA = JSON.stringify({ Index: 7, Configuration: { Servers: [] } });
+const STATE = Buffer.from(Array.from({ length: 300_000 }, (_, index) => (index * index * 7919) >> 5));
+const sumOf = (bytes: string | Buffer): string => createHash("sha256").update(bytes).digest("hex");
+
+function snapshotTar(changes = {}): Buffer {
+  const SHA256SUMS = `${sumOf(METADATA)}  metadata.json\n${sumOf(STATE)}  state.bin\n`;
+  const files = Object.entries({ "metadata.json": METADATA, "state.bin": STATE, SHA256SUMS, ...changes });
+  const entries = files.flatMap(([path, content]) => (content ? new WriteEntry({ path }, content) : []));
+  return Buffer.concat([...createSync({}, entries)]);
+}
+
+test.each([
+  ["whose end is missing", () => gzipSync(snapshotTar()).subarray(0, -100)],
+  ["that was cut before it was compressed", () => gzipSync(snapshotTar().subarray(0, 2000))],
+  ["without its state", () => gzipSync(snapshotTar({ "state.bin": undefined }))],
+  ["with another state than its checksum's", () => gzipSync(snapshotTar({ "state.bin": STATE.subarray(1) }))],
+])("a snapshot %s is not shown as if it were whole", async (_, damaged) => {
   const path = join(directory, "state.snap");
-  const random = Buffer.from(Array.from({ length: 300_000 }, (_, index) => (index * index * 7919) >> 5));
-  const whole = gzipSync(random);
-  writeFileSync(path, whole.subarray(0, whole.length - 100));
-  const { code, err } = await call(["operator", "snapshot", "inspect", path], 160);
-  expect([code, err]).toEqual([1, expect.stringContaining("the snapshot is damaged")]);
+  const inspect = () => call(["operator", "snapshot", "inspect", path], 160);
+  writeFileSync(path, gzipSync(snapshotTar()));
+  expect(await inspect()).toMatchObject({ code: 0, err: "" });
+  writeFileSync(path, damaged());
+  expect(await inspect()).toMatchObject({ code: 1, err: expect.stringContaining("the snapshot is damaged") });
 });

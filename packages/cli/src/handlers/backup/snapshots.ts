@@ -171,7 +171,6 @@ const gunzip = (path: string): AsyncIterable<Buffer> =>
   );
 
 async function tryKeys(path: string, keys: readonly KeyObject[], show: ShowProgress) {
-  // The server's code takes long to load, so only `-key` pays for it.
   const { inspectArchive } = await import("@steppe/agent");
   const tar = withByteCount(gunzip(path), "Trying the keys", show);
   const { heapBytes, variables, unreadable } = await inspectArchive(tar, keys).catch((error: unknown) => {
@@ -196,22 +195,25 @@ async function metadataSize(head: Buffer): Promise<number | undefined> {
   }
 }
 
-/** Reads the whole file, so that gzip's checksum reveals any damage. */
+/** Reads the whole file, and verifies the checksums as a restore does. */
 async function readMetadata(path: string, show: ShowProgress): Promise<SnapshotMetadata> {
-  const chunks: Buffer[] = [];
-  let length = 0;
-  try {
+  // The server's code takes long to load, so the other commands of this file do not import it.
+  const { verifyArchive } = await import("@steppe/agent");
+  let head = Buffer.alloc(0);
+  async function* keepingHead(): AsyncGenerator<Buffer> {
     for await (const chunk of withByteCount(gunzip(path), "Checking", show)) {
-      if (length < HEAD_BYTES) chunks.push(chunk);
-      length += chunk.length;
+      if (head.length < HEAD_BYTES) head = Buffer.concat([head, chunk]);
+      yield chunk;
     }
+  }
+  try {
+    await verifyArchive(keepingHead());
   } catch (error) {
     const isFileError = (error as NodeJS.ErrnoException).syscall !== undefined;
-    const problem = length === 0 ? "it is not a snapshot" : "the snapshot is damaged";
+    const problem = (await metadataSize(head)) === undefined ? "it is not a snapshot" : "the snapshot is damaged";
     const reason = isFileError ? fileReason(error) : `${problem} (${errorMessage(error)})`;
     throw errors.file({ path, reason }, error);
   }
-  const head = Buffer.concat(chunks);
   const size = await metadataSize(head);
   if (size === undefined) throw errors.file({ path, reason: "it is not a snapshot" });
   return JSON.parse(head.subarray(TAR_HEADER_BYTES, TAR_HEADER_BYTES + size).toString()) as SnapshotMetadata;
