@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { formatNotice, LICENCE_FILE } from "./notices.mjs";
 import { PROCESSORS } from "./processors.mjs";
 
-const MODULE = "github.com/restic/restic@v0.18.1";
+const MODULE = "github.com/restic/restic@v0.20.0";
 
 /** Writes a statically linked `restic` into the directory. @returns its licence notices */
 export function buildRestic(directory, arch = process.arch) {
