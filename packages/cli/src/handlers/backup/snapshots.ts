@@ -150,6 +150,8 @@ export async function inspectSnapshot(invocation: Invocation): Promise<number> {
   const keys = invocation.flags.list("key").map(readPrivateKey);
   // The check of the keys reads the snapshot a second time.
   if (keys.length > 0) refuseDash(path, "with -key, the snapshot");
+  if (keys.length > 0 && statSync(path, { throwIfNoEntry: false })?.isFile() === false)
+    throw errors.file({ path, reason: "with -key it is read twice, so save it in a regular file first" });
   const metadata = await withProgressLine((show) => readMetadata(path, show));
   const contents = keys.length > 0 ? await withProgressLine((show) => tryKeys(path, keys, show)) : undefined;
   if (!(await invocation.printed({ ...metadata, ...contents }))) {
