@@ -1,6 +1,7 @@
 import { MonotonicDeadline, NS_PER_MS, parseTimestampMs } from "@steppe/shared";
 import {
   allowsRescheduling,
+  availability,
   copiesOf,
   DisruptionBudget,
   isKnownToServe,
@@ -18,6 +19,7 @@ import {
   nameIndex,
   type Node,
   nodeReady,
+  restartsOf,
   terminalStatus,
 } from "@steppe/structs";
 import { moveAllocations, NO_MOVE, withoutDelay } from "../allocations/move-allocations.js";
@@ -31,6 +33,7 @@ import { type LoopQueue, type LoopRun, type Pace, type Reconciler, TICK } from "
 
 const CHECK_MS = 1000;
 const COALESCE_MS = 50;
+const FAILING_RESTARTS = 3;
 
 /** What one run decides, in a single step of the event loop. */
 interface Round {
@@ -48,7 +51,7 @@ interface Round {
  * remaining services migrate and batch work stops. The drain is complete when the node is empty.
  *
  * The moves of a rebalance share that pace. With `start_first`, an allocation stops when its replacement is healthy.
- * A move that has lost its reason or its target is dropped, unless it has a replacement that lives.
+ * A move that has lost its reason or its target is dropped, unless it has a replacement that may yet serve.
  *
  * Its only key is `TICK`: a job can span several draining nodes, and two runs must never decide on it at once.
  */
@@ -149,7 +152,15 @@ export class Drainer implements Reconciler {
     const successors = copies.filter((other) => succeeds(other, leaving) && !terminalStatus(other));
     const isReplaced = StartFirst === true && successors.some((other) => this.#keepsServing(other));
     if (isReplaced || this.#isOverdue(alloc)) round.marks.set(alloc, withoutDelay(alloc));
-    else if (successors.length === 0 && this.#leadsNowhere(alloc)) round.marks.set(alloc, NO_MOVE);
+    else if (successors.length === 0 ? this.#leadsNowhere(alloc) : this.#isBetterHere(alloc, successors))
+      round.marks.set(alloc, NO_MOVE);
+  }
+
+  /** A move that no drain needs gives way to a copy that serves. The scheduler then stops the replacement. */
+  #isBetterHere(alloc: Allocation, successors: readonly Allocation[]): boolean {
+    const { StartFirst, MoveTo } = alloc.DesiredTransition ?? {};
+    if (!StartFirst || !MoveTo || this.#draining.has(alloc.NodeID)) return false;
+    return isKnownToServe(this.#context.state, alloc, Infinity) && successors.every(keepsFailing);
   }
 
   /** A replacement that is itself about to be stopped makes up for nothing. */
@@ -245,6 +256,10 @@ export class Drainer implements Reconciler {
 }
 
 const keyOf = ({ Namespace, JobID }: Allocation): string => jobKey(Namespace, JobID);
+
+const keepsFailing = (alloc: Allocation): boolean =>
+  availability(alloc) === "down" &&
+  (restartsOf(alloc) >= FAILING_RESTARTS || alloc.DeploymentStatus?.Healthy === false);
 
 const isMarked = (alloc: Allocation): boolean =>
   Boolean(alloc.DesiredTransition?.StartFirst || alloc.DesiredTransition?.MoveTo) && !terminalStatus(alloc);

@@ -64,6 +64,21 @@ test("after a quick reboot the copy runs until its replacement is healthy", asyn
   expect(liveIDs()).toEqual([replacement.ID]);
 });
 
+test("a replacement that keeps failing is stopped once the copy serves again", async () => {
+  const { original, replacement } = await shutDown();
+  const failing = (Restarts: number) => ({ TaskStates: { t: { State: "pending", Restarts } } });
+  await cluster.report(replacement, "pending", failing(5));
+  await boot(original);
+  expect(liveIDs()).toHaveLength(2);
+  await cluster.report(replacement, "pending", failing(1));
+  await cluster.report(original, "running", healthy());
+  await cluster.pass(3);
+  expect(liveIDs()).toHaveLength(2);
+  await cluster.report(replacement, "pending", failing(3));
+  await cluster.pass(60);
+  expect([liveIDs(), cluster.allocations("web").length]).toEqual([[original.ID], 2]);
+});
+
 test.each(["pending", "failed"])("a node that was down keeps the copy if the replacement is %s", async (status) => {
   const { original, replacement } = await shutDown();
   await cluster.report(replacement, status);
