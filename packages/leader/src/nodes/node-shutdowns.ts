@@ -56,8 +56,28 @@ function isLostInMove(alloc: Allocation): boolean {
   return StartFirst === true && Boolean(MoveTo) && mayReturn && !survivesDisconnect(alloc);
 }
 
-const lastCopiesOn = (view: ReadView, nodeID: string): Allocation[] =>
-  view.byIndex("allocations", "byNode", nodeID).filter((alloc) => mayMove(alloc) && isLastCopy(view, alloc));
+function lastCopiesOn(view: ReadView, nodeID: string): Allocation[] {
+  const movable = view.byIndex("allocations", "byNode", nodeID).filter(mayMove);
+  return [...Map.groupBy(movable, ({ Namespace, JobID }) => jobKey(Namespace, JobID))].flatMap(([key, allocs]) => {
+    // A deployment starts copies of its own.
+    if (view.byIndex("deployments", "byJob", key).some(deploymentActive)) return [];
+    const serving = view.byIndex("allocations", "byJob", key).filter((one) => isKnownToServe(view, one, Infinity));
+    const served = new Set(serving.map(({ TaskGroup }) => TaskGroup));
+    return withDependencies(
+      allocs.filter(({ TaskGroup }) => !served.has(TaskGroup)),
+      served,
+    );
+  });
+}
+
+/** Leaves out each copy that needs a group which neither serves nor moves. Its replacement would only crash. */
+function withDependencies(allocs: Allocation[], served: ReadonlySet<string>): Allocation[] {
+  const available = served.union(new Set(allocs.map(({ TaskGroup }) => TaskGroup)));
+  const kept = allocs.filter(({ Job, TaskGroup }) =>
+    (findGroup(Job, TaskGroup)?.DependsOn ?? []).every(({ Group }) => !Group || available.has(Group)),
+  );
+  return kept.length === allocs.length ? kept : withDependencies(kept, served);
+}
 
 /** Only `start_first` allows two copies at once. Callers of a fixed port expect it on this machine. */
 function mayMove(alloc: Allocation): boolean {
@@ -65,13 +85,4 @@ function mayMove(alloc: Allocation): boolean {
   if (!group?.Migrate?.StartFirst || group.Networks?.some(({ ReservedPorts }) => ReservedPorts?.length)) return false;
   if (terminalStatus(alloc) || alloc.DesiredTransition?.Migrate) return false;
   return mayServeUntilReplaced(alloc) && !survivesDisconnect(alloc);
-}
-
-/** A deployment starts copies of its own. */
-function isLastCopy(view: ReadView, { Namespace, JobID, TaskGroup }: Allocation): boolean {
-  const key = jobKey(Namespace, JobID);
-  if (view.byIndex("deployments", "byJob", key).some(deploymentActive)) return false;
-  return !view
-    .byIndex("allocations", "byJob", key)
-    .some((other) => other.TaskGroup === TaskGroup && isKnownToServe(view, other, Infinity));
 }

@@ -98,3 +98,22 @@ test.each([
   expect(replacement).toBeUndefined();
   expect(cluster.server.state.get("allocations", original.ID).DesiredTransition?.Migrate).toBeFalsy();
 });
+
+test.each([
+  ["move together", Migrate, 6],
+  ["stay with one that cannot move", {}, 3],
+])("groups that depend on each other %s", async (_, ofDatabase, count) => {
+  cluster = await BeatingCluster.start({ nodes: [A] });
+  const [group] = jobOf("web", { Migrate }).TaskGroups;
+  const after = (Name: string, Group: string) => ({ ...group, Name, DependsOn: [{ Group, Condition: "started" }] });
+  const TaskGroups = [{ ...group, Name: "db", Migrate: ofDatabase }, after("api", "db"), after("site", "api")];
+  await cluster.register({ ID: "web", TaskGroups });
+  for (const _group of TaskGroups) {
+    for (const alloc of cluster.live("web")) await cluster.report(alloc, "running", healthy());
+    await cluster.pass(2);
+  }
+  await cluster.addNode(B);
+  await cluster.addNode(A, NODE_FEATURES, { [SHUTDOWN_ATTRIBUTE]: "true" });
+  await cluster.pass(1);
+  expect(cluster.live("web")).toHaveLength(count);
+});
