@@ -65,8 +65,8 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     name: "a cancelled drain leaves its marks",
     needs: ["licensed"],
     file: DRAINER,
-    before: "successors.length === 0 && this.#leadsNowhere(alloc)",
-    after: "MoveTo && successors.length === 0 && this.#leadsNowhere(alloc)",
+    before: "successors.length === 0 ? this.#leadsNowhere(alloc)",
+    after: "successors.length === 0 ? MoveTo && this.#leadsNowhere(alloc)",
     also: [
       {
         file: `${RECONCILIATION}/replacements.ts`,
