@@ -85,6 +85,8 @@ const CORRECTIONS = {
     since: 9,
     commands: ["jobRegister", "jobScale", "jobDeregister", "deploymentStatusUpdate", "deploymentAllocHealth"],
   },
+  /** A Compose release that its command gives up after the deployment's success still fails that deployment. */
+  failAfterSuccess: { since: 9, commands: ["deploymentStatusUpdate"] },
 } as const satisfies Record<string, CorrectionRow>;
 
 export type Correction = keyof typeof CORRECTIONS;

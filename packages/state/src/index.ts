@@ -124,6 +124,7 @@ export { httpsRowKey, type HttpsWrite } from "./commands/https.js";
 export { domainConflict, HTTPS_TABLES, jobsWithDomain } from "./rules/https.js";
 export { encryptsSecretRows, SECRET_TABLES } from "./rules/keyring.js";
 export { storedForm } from "./persistence/row-codec.js";
+export { canFailAfterSuccess } from "./rules/deployments/late-failure.js";
 export { orderKey } from "./schema/rows.js";
 export {
   approvedCount,

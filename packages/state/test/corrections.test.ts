@@ -1,7 +1,7 @@
 import { describe, expect, test } from "@jest/globals";
 
 import { COMMAND_IDS, type CommandName, decodeCommand, encodeCommand, jobKey, LOG_VERSION } from "../src/index.js";
-import { job, TestStore } from "./fixtures.js";
+import { deployment, job, plan, TestStore } from "./fixtures.js";
 
 const WEB = jobKey("default", "web");
 const STOP = { namespace: "default", jobID: "web", purge: false, evaluation: null, submitTimeNs: 7 };
@@ -138,4 +138,20 @@ test.each([
     store.run("jobStability", { namespace: "default", jobID: "web", version, stable: !hasFailed });
   }
   expect([...store.scan("jobVersions")].map(({ Version }) => Version)).toEqual(kept);
+});
+
+test.each([
+  ["an unstable release", 9, {}, "failed"],
+  ["an unstable release", 8, {}, "successful"],
+  ["a stable release", 9, { stable: true }, "successful"],
+  ["any other unstable job", 9, { ComposeRelease: null }, "successful"],
+])("the successful deployment of %s can fail at log version %i: %j, %s", (_, logVersion, change, Status) => {
+  const { stable = false, ComposeRelease = { Released: ["web"] } } = change;
+  const store = new TestStore();
+  store.run("jobRegister", { job: job({ ComposeRelease }), evaluation: null });
+  store.run("planApply", plan({ deployment: deployment({ Status: "successful" }) }));
+  store.run("jobStability", { namespace: "default", jobID: "web", version: 0, stable });
+  const update = { DeploymentID: deployment().ID, Status: "failed", StatusDescription: "" };
+  apply(store, encodeCommand("deploymentStatusUpdate", { update }, logVersion));
+  expect(store.get("deployments", update.DeploymentID)?.Status).toBe(Status);
 });

@@ -55,8 +55,17 @@ export function followRevert(watch: Watch, failed: Job, registration: Registrati
   const current = must(main.versions[0], "the failed version exists");
   if (current !== failed) return followSuccessor(watch, failed, current, registration);
   // Its deployment has succeeded in the meantime. A later revert or rollback must not choose this version.
-  if (failed.Stable) return { kind: "markUnstable", jobID: failed.ID, version: failed.Version };
+  if (failed.Stable) {
+    // The servers refuse to fail the deployment of a stable version, so an earlier request has had no effect.
+    failure.hasFailedDeployment = false;
+    return { kind: "markUnstable", jobID: failed.ID, version: failed.Version };
+  }
   const deployment = deploymentOf(main, failed);
+  // The deployment must not go on saying that the release has succeeded, also if nothing is reverted.
+  if (failed.ComposeRelease && deployment?.Status === "successful" && !failure.hasFailedDeployment) {
+    failure.hasFailedDeployment = true;
+    return { kind: "failDeployment", deploymentID: deployment.ID };
+  }
   const haveServersDecided = Boolean(failed.ComposeRelease) && deployment?.Status === "failed";
   // The versions were read before the deployment, so only the next observation is sure to have the servers' revert.
   if (haveServersDecided && watch.lastedMs("decided", true) === 0) return WAIT;

@@ -9,6 +9,7 @@ import {
   ZERO_TIME,
 } from "@steppe/structs";
 import { errors } from "../errors.js";
+import { canFailAfterSuccess } from "../rules/deployments/late-failure.js";
 import { domainConflict } from "../rules/https.js";
 import type { LeaderDecision } from "../rules/retention.js";
 import { type Allocation, type Deployment, type Evaluation, type Job, jobKey } from "../schema/rows.js";
@@ -78,11 +79,17 @@ export interface DeploymentStatusUpdatePayload extends LeaderDecision {
   nowNs?: number;
 }
 
-/** Refuses to change a deployment that has ended. */
+function isLateFailure(txn: Txn, { DeploymentID, Status }: DeploymentStatusUpdate): boolean {
+  const deployment = txn.get("deployments", DeploymentID);
+  if (!deployment || Status !== DeploymentStatus.failed) return false;
+  return txn.uses("failAfterSuccess") && canFailAfterSuccess(txn, deployment);
+}
+
+/** Refuses to change a deployment that has ended, except as `canFailAfterSuccess` allows. */
 export const deploymentStatusUpdate = command<DeploymentStatusUpdatePayload, { index: number }>({
   fieldsSince: { decidedAt: 3 },
   apply: (txn, { update, job, evaluation, nowNs, decidedAt }) => {
-    activeDeployment(txn, update.DeploymentID);
+    if (!isLateFailure(txn, update)) activeDeployment(txn, update.DeploymentID);
     checkRollback(txn, job, decidedAt);
     updateDeploymentStatus(txn, update, nowNs);
     putJobAndEvaluation(txn, job, evaluation);

@@ -1,4 +1,5 @@
 import { nowNs } from "@steppe/shared";
+import { canFailAfterSuccess } from "@steppe/state";
 import {
   decode,
   type Deployment,
@@ -135,7 +136,8 @@ function activeDeployment({ state }: ServerContext, request: ParsedRequest<"id">
   const deployment = state.get("deployments", parseID("deployment", request.params.id));
   if (!deployment) throw errors.deploymentNotFound();
   requireNamespace(request, deployment);
-  if (!deploymentActive(deployment)) throw errors.deploymentOver({ action });
+  const failsLate = action === "fail" && canFailAfterSuccess(state, deployment);
+  if (!deploymentActive(deployment) && !failsLate) throw errors.deploymentOver({ action });
   return deployment;
 }
 
