@@ -31,8 +31,6 @@ import { domainConflict } from "../https.js";
 import { approvedVersion, deploymentOf, groupsWithCopies, hasPassed, lacksPromotion } from "./approved-versions.js";
 import { absorbs, earlierGroup, presentNamesIn } from "./renamed-groups.js";
 
-const NO_UPDATE = decode(UpdateStrategySchema, {});
-
 /** What a stop or a new count is applied to. */
 export interface RunningSpecification {
   readonly job: Job;
@@ -113,7 +111,7 @@ function runsAlike(a: Job, b: Job, name: string, ignored: Partial<TaskGroup> = {
       Scaling: group.Scaling && { ...group.Scaling, CreateIndex: 0, ModifyIndex: 0 },
     }));
     // These fields describe a release and its rollout, and reach no task.
-    const part = { ...job, TaskGroups, UI: null, Update: NO_UPDATE, Multiregion: null };
+    const part = { ...job, TaskGroups, UI: null, Update: decode(UpdateStrategySchema, {}), Multiregion: null };
     delete part.ComposeRelease;
     delete part.ComposeDatabases;
     return part;
