@@ -1,8 +1,10 @@
 // Merges a service with the one that it extends, and a file or a YAML document with those before it.
+import { isRecord } from "@steppe/shared";
+
 import { type Budget, DEPTH_MAX } from "./limits.js";
 import { hint, printable, type Report } from "./problems.js";
 import { distinct } from "./readers.js";
-import { childOf, type Entries, type Node, present, shown, textOf, withEntry } from "./tree.js";
+import { childOf, type Entries, type Node, present, shown, textOf, toPlain, withEntry } from "./tree.js";
 
 /** Merges long forms: maps by key, and lists by appending. Any other value replaces the earlier one. */
 export function merge(base: Node | undefined, override: Node, budget: Budget): Node {
@@ -15,7 +17,8 @@ function mergeValues(base: Node, override: Node, budget: Budget): Node {
   const isOmitted = base.isOmitted === true && override.isOmitted === true;
   if (Array.isArray(base.value) && Array.isArray(override.value)) {
     budget.spend(override, base.value.length, 0);
-    return { ...override, isOmitted, value: distinct([...base.value, ...override.value], override.identify) };
+    const added = override.identify ? override.value : newItems(base.value, override.value, budget);
+    return { ...override, isOmitted, value: distinct([...base.value, ...added], override.identify) };
   }
   if (!(base.value instanceof Map)) return override;
   if (!(override.value instanceof Map)) return override.value === null ? base : override;
@@ -23,6 +26,20 @@ function mergeValues(base: Node, override: Node, budget: Budget): Node {
   const entries = new Map(base.value);
   for (const [key, child] of override.value) entries.set(key, merge(entries.get(key), child, budget));
   return { ...override, isOmitted, value: entries };
+}
+
+/** Compose appends no item that the list has already. A second request for a device would reserve a second one. */
+function newItems(earlier: readonly Node[], later: readonly Node[], budget: Budget): Node[] {
+  const sorted = (_: string, value: unknown): unknown =>
+    isRecord(value) ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))) : value;
+  const contentOf = (item: Node): string => JSON.stringify(toPlain(item, budget), sorted);
+  const seen = new Set(earlier.map(contentOf));
+  return later.filter((item) => {
+    const content = contentOf(item);
+    const isNew = !seen.has(content);
+    seen.add(content);
+    return isNew;
+  });
 }
 
 interface ExtendsContext {

@@ -36,6 +36,18 @@ test("the inline files of two files stay apart", () => {
   expect(["a", "b"].map((name) => configs[services[name].configs[0].source].content)).toEqual(["a", "b"]);
 });
 
+test("a merge does not repeat the items that both files have", () => {
+  const file = (groups, device) =>
+    `services: { web: { image: a, group_add: ${groups}, deploy: { resources: { reservations: { devices: [${device}] } } } } }`;
+  const files = {
+    "a.yaml": file("[audio, video]", "{ count: 1, capabilities: [gpu] }"),
+    "b.yaml": file("[video, render]", "{ capabilities: [gpu], count: 1 }"),
+  };
+  const { web } = load(files, "b.yaml").project.services;
+  expect(web.group_add).toEqual(["audio", "video", "render"]);
+  expect(web.deploy.resources.reservations.devices).toEqual([{ count: 1, capabilities: ["gpu"] }]);
+});
+
 const extending = (file, service = "web") => `services: { web: { extends: { file: ${file}, service: ${service} } } }`;
 const often = (file) => `include: [${Array(20).fill(file)}]`;
 

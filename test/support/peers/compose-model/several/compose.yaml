@@ -12,6 +12,8 @@ services:
     depends_on: { db: { condition: service_healthy }, cache: { condition: service_started, required: false } }
     dns: 192.0.2.1
     cap_add: [CHOWN]
+    group_add: [audio, video]
+    deploy: { resources: { reservations: { devices: [{ count: 1, capabilities: [gpu] }] } } }
     labels: [a=1]
     extra_hosts: ["b:192.0.2.1"]
     healthcheck: { test: [CMD, a], interval: 5s }

@@ -9,6 +9,8 @@ services:
     depends_on: [db]
     dns: [192.0.2.1, 192.0.2.2]
     cap_add: [CHOWN, KILL]
+    group_add: [video, render, render]
+    deploy: { resources: { reservations: { devices: [{ capabilities: [gpu], count: 1 }] } } }
     labels: { b: "2" }
     extra_hosts: ["b:192.0.2.1", "a:192.0.2.2"]
     healthcheck: { test: b }
