@@ -1,7 +1,7 @@
 // What the deployments say of a release whose new copies fail after they were healthy.
 import { expect, test } from "@jest/globals";
 
-import { CHANGES, FIRST_FILE, type ProjectFile } from "../src/releases/project-file.js";
+import { CHANGES, FIRST_FILE, type ProjectFile, withBug } from "../src/releases/project-file.js";
 import { type Team, withTeam } from "./release-team.js";
 
 const SECOND = CHANGES["web's setting"](FIRST_FILE, 1);
@@ -31,4 +31,37 @@ test("a release that is reverted after its deployment has succeeded has a failed
       StatusDescription: "Deployment marked as failed - rolling back to the services that ran before",
     });
     expect(webSettings(team)).toEqual(["0", "0"]);
+  }));
+
+const withPause = (file: ProjectFile): ProjectFile => ({
+  services: file.services.map((each) => (each.role === "web" ? { ...each, failureAction: "pause" } : each)),
+});
+
+test.each([false, true])(
+  "with `failure_action: pause`, relapsing canaries end the deployment: detached %s",
+  (detaches) =>
+    withTeam(async (team) => {
+      const { site, command } = team;
+      await release(team, withPause(FIRST_FILE));
+      const version = currentVersion(team) + 1;
+      const end = await command.run(withBug(withPause(SECOND), "web", "late-crash"), () => undefined, detaches);
+      expect(end).toBe(detaches ? "detached" : 1);
+      await site.until(() => deploymentOf(team, version)?.Status === "failed", 300_000);
+      expect(deploymentOf(team, version)).toMatchObject({ StatusDescription: "Failed because web keeps crashing" });
+      await site.sleep(30_000);
+      expect(currentVersion(team)).toBe(version);
+      expect(webSettings(team)).toEqual(["0", "0"]);
+    }),
+);
+
+test("a new service that relapses fails the deployment, after the other services have got their new version", () =>
+  withTeam(async (team) => {
+    const { site } = team;
+    await release(team, FIRST_FILE);
+    expect(await release(team, withBug(CHANGES["added service"](SECOND, 1), "added", "late-crash"))).toBe(1);
+    const version = currentVersion(team);
+    await site.until(() => deploymentOf(team, version).Status !== "running", 600_000);
+    expect(deploymentOf(team, version)).toMatchObject({ StatusDescription: "Failed because added1 keeps crashing" });
+    expect(currentVersion(team)).toBe(version);
+    expect(webSettings(team)).toEqual(["1", "1"]);
   }));

@@ -443,7 +443,8 @@ class Rollout {
     if (watch.own.goesOnAfterFault || this.isRevertedFor(name))
       return this.#fail(1, `${name} ${text}`, this.#absentDependency(name)?.NodeName);
     if (waitsForEngine(allocation)) return watch.end(1, `Job "${version.ID}" waits for the container engine`);
-    const state = stopOf(allocation) ? "has failed" : "keeps trying";
+    const willStop = isCanary(allocation) && keepsRelapsing(watch, allocation);
+    const state = stopOf(allocation) || willStop ? "has failed" : "keeps trying";
     const hasEarlier = version.Stable && !stopOf(allocation) && this.#hasWorkedBefore(name);
     const back = hasEarlier ? ", or go back with `steppe compose rollback`" : "";
     return watch.end(1, `Job "${version.ID}" ${state}. ${CORRECTION_ADVICE}${back}`);

@@ -2,8 +2,11 @@
 import { must } from "@steppe/shared";
 import type { ComposeRelease, Job, TaskGroup } from "@steppe/structs";
 
-import { hasAutoRevert } from "./groups.js";
+import { copiesOf, hasPassed } from "./copies.js";
+import { hasAutoRevert, namesOf } from "./groups.js";
 import type { Memory, ObservedJob } from "./model.js";
+import { unpromotedGroups } from "./observation.js";
+import { keepsRelapsing } from "./relapses.js";
 import { failedReleaseOf } from "./releases.js";
 import { type Correction, correctionOf, isDue } from "./resumption.js";
 import { provenGroups, revertOf } from "./revert.js";
@@ -45,13 +48,39 @@ export function isWatched(versions: readonly Job[]): boolean {
   );
 }
 
-/** Why the current version has to be replaced now, if it has to. Updates `memory`, which is for the next call. */
-export function reasonToFail(main: ObservedJob, memory: WatchMemory): string | undefined {
-  if (!main.versions[0]?.ComposeRelease) return reasonToCorrect(main, memory);
+export interface Failure {
+  readonly reason: string;
+  /** As for `successorOf`. */
+  readonly groups?: readonly string[];
+}
+
+/** Why the current version's deployment has to fail now, if it has to. Updates `memory`, which is for the next call. */
+export function failureOf(main: ObservedJob, memory: WatchMemory): Failure | undefined {
+  if (!main.versions[0]?.ComposeRelease) return failureOfRevert(main, memory);
   const watch = new ServerWatch(main, memory);
-  const hasFailed = judgeVersion(watch, watch.version) === "failed";
-  const hasCommandHadTime = watch.lastedMs("failed", hasFailed) >= COMMAND_LEAD_MS;
-  return hasCommandHadTime && revertOf(watch, watch.version) ? watch.own.failure?.reason : undefined;
+  const verdict = judgeVersion(watch, watch.version);
+  const isGivenUp = verdict === "failed" || (typeof verdict !== "string" && verdict.kind === "end");
+  const hasCommandHadTime = watch.lastedMs("failed", verdict === "failed") >= COMMAND_LEAD_MS;
+  if (hasCommandHadTime && revertOf(watch, watch.version)) return must(watch.own.failure, "the version has failed");
+  const groups = isGivenUp ? relapsingGroups(watch) : [];
+  if (watch.lastedMs("relapsing", groups.length > 0) < COMMAND_LEAD_MS) return undefined;
+  return { reason: `${groups.join(", ")} keeps crashing`, groups };
+}
+
+/**
+ * The groups that keep crashing after they were healthy, once only they hold up the deployment. Each return to health
+ * counts as progress, so without a revert their canaries would get requests for ever, and other copies would pass.
+ * The failure waits for the other groups, because it would cut their rollout short, or deny them a revert.
+ */
+function relapsingGroups(watch: ServerWatch): string[] {
+  const { main, version } = watch;
+  const names = namesOf(version.TaskGroups.filter(({ Count }) => Count > 0));
+  const relapsing = names.filter((name) => copiesOf(main, name).some((copy) => keepsRelapsing(watch, copy)));
+  const { ready, late } = unpromotedGroups(main, version);
+  const holdsPromotion = [...ready, ...late].some((name) => relapsing.includes(name));
+  const isSettled = (name: string): boolean =>
+    relapsing.includes(name) || hasPassed(main, version, name) || (holdsPromotion && ready.includes(name));
+  return names.every(isSettled) ? relapsing : [];
 }
 
 /** Whether the canaries of the current version, which is a release, are to get requests before their promotion. */
@@ -60,10 +89,10 @@ export function observesCanaries(main: ObservedJob, memory: WatchMemory): boolea
   return isObserved(watch, watch.version);
 }
 
-function reasonToCorrect(main: ObservedJob, memory: WatchMemory): string | undefined {
+function failureOfRevert(main: ObservedJob, memory: WatchMemory): Failure | undefined {
   const correction = currentCorrection(main);
   const current = must(main.versions[0], "the job exists");
-  return isDue(correction, current, memory, COMMAND_LEAD_MS) ? correction?.reason : undefined;
+  return isDue(correction, current, memory, COMMAND_LEAD_MS) && correction ? { reason: correction.reason } : undefined;
 }
 
 function currentCorrection(main: ObservedJob): Correction | undefined {

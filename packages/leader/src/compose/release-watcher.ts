@@ -1,4 +1,4 @@
-import { canEndInPart, groupsLeftOut, observesCanaries, reasonToFail, type WatchMemory } from "@steppe/compose/servers";
+import { canEndInPart, failureOf, groupsLeftOut, observesCanaries, type WatchMemory } from "@steppe/compose/servers";
 import { timestampNs } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
 import { type Deployment, DeploymentStatus, DeploymentStatusDescription, PROJECT_META } from "@steppe/structs";
@@ -62,8 +62,9 @@ export class ReleaseWatcher implements Reconciler {
     if (this.heartbeats.suspectsPartition()) return;
     this.#memories.set(id, own);
     const memory = { watchedMs: clock.monotonicMs(), own };
-    const reason = reasonToFail(release, memory);
-    if (reason !== undefined) return void (await failDeployment(this.context, deployment, `Failed because ${reason}`));
+    const failure = failureOf(release, memory);
+    if (failure)
+      return void (await failDeployment(this.context, deployment, `Failed because ${failure.reason}`, failure.groups));
     if (!isPromotedAsRelease(state, deployment)) return;
     if (observesCanaries(release, memory)) await this.#giveRequestsToCanaries(deployment);
     else if (readyToAutoPromote(state, deployment)) await promoteDeployment(this.context, deployment);

@@ -14,7 +14,7 @@ import {
 /** Counts from the crash, so it includes the next start. The release's rules then ask for 30 healthy seconds. */
 const RECOVERY_MS = 45_000;
 const POLL_MS = 8192;
-/** Counts from the copy's `healthy_deadline`. No revert ends the deployment of a new service that keeps crashing. */
+/** Counts from the copy's `healthy_deadline`. It limits the wait for a copy that the release does not judge. */
 const WAIT_MS_MAX = 300_000;
 
 /** The time at which to look again, if the version's deployment must not succeed yet. */

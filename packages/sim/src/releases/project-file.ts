@@ -21,6 +21,7 @@ export interface Service {
   readonly volume?: string;
   readonly hasDomain?: boolean;
   readonly bug?: Bug;
+  readonly failureAction?: "pause";
 }
 
 export interface ProjectFile {
@@ -106,7 +107,9 @@ export function withBug(file: ProjectFile, role: Role, bug: Bug): ProjectFile {
 const START_SECONDS = 6;
 const CHECK = { test: ["CMD", "check"], interval: "1s", timeout: "1s", retries: 1, start_period: "4s" };
 
-function composeService({ role, version, setting, volume, hasDomain, bug }: Service, all: readonly Service[]): object {
+function composeService(service: Service, all: readonly Service[]): object {
+  const { role, version, setting, volume, hasDomain, bug, failureAction } = service;
+  const update = { monitor: "1s", failure_action: failureAction };
   const db = must(
     all.find((each) => each.role === "db"),
     "every file has a database",
@@ -119,7 +122,7 @@ function composeService({ role, version, setting, volume, hasDomain, bug }: Serv
     image: role === "db" ? `postgres:15.${version}` : `app:${version}`,
     ...(role !== "db" && role !== "added" && { depends_on: awaited }),
     ...(role !== "migrate" && role !== "worker" && { healthcheck: CHECK }),
-    ...(role !== "migrate" && { deploy: { replicas: role === "web" ? 2 : 1, update_config: { monitor: "1s" } } }),
+    ...(role !== "migrate" && { deploy: { replicas: role === "web" ? 2 : 1, update_config: update } }),
     ...(volume && { volumes: [`${volume}:${role === "db" ? "/var/lib/postgresql/data" : "/uploads"}`] }),
     ...(hasDomain && { "x-https": `${DOMAIN}:8000` }),
     mem_limit: bug === "no-room" ? "100g" : "64m",
