@@ -67,7 +67,7 @@ const PARTIAL_END_PATIENCE_MS = 15_000;
 const PATIENCE_MAX_MS = 600_000;
 
 /** `healthyInPart`: only services that the release does not answer for are down. `changed`: by somebody else. */
-type Verdict = "healthy" | "healthyInPart" | "waitsForNode" | "failed" | "changed";
+export type Verdict = "healthy" | "healthyInPart" | "waitsForNode" | "failed" | "changed";
 
 interface Fault {
   readonly allocation: AllocListStub;
@@ -89,8 +89,11 @@ export function isRevertedFor(watch: Watch, version: Job, groups: readonly strin
   return groups.some((name) => rollout.isRevertedFor(name));
 }
 
-/** See `observeCanaries`. */
-export const isObserved = (watch: Watch, version: Job): boolean => new Rollout(watch, version).observe();
+/** For the servers, which also promote. `isObserved` is the result of `observeCanaries`. */
+export function judgeAndObserve(watch: Watch, version: Job): { verdict: Verdict | Step; isObserved: boolean } {
+  const rollout = new Rollout(watch, version);
+  return { verdict: rollout.judge(), isObserved: rollout.observe() };
+}
 
 class Rollout {
   /** The groups that the stage releases, and that differ from the last stable version or the one before. */
@@ -101,6 +104,7 @@ class Rollout {
   readonly #unplaced: readonly string[];
   readonly #isDeploying: boolean;
   readonly #workedBefore = new Map<string, boolean>();
+  #isObserved: boolean | undefined;
 
   constructor(
     private readonly watch: Watch,
@@ -154,7 +158,7 @@ class Rollout {
   }
 
   observe(): boolean {
-    return observeCanaries(this.watch, this.version, this.#judged);
+    return (this.#isObserved ??= observeCanaries(this.watch, this.version, this.#judged));
   }
 
   /** A deployment counts each copy's first health, so it can succeed while this run still waits for a service. */

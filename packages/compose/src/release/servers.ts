@@ -4,13 +4,13 @@ import type { ComposeRelease, Job, TaskGroup } from "@steppe/structs";
 
 import { copiesOf, hasPassed } from "./copies.js";
 import { hasAutoRevert, namesOf } from "./groups.js";
-import type { Memory, ObservedJob } from "./model.js";
+import type { Memory, ObservedJob, Step } from "./model.js";
 import { unpromotedGroups } from "./observation.js";
 import { keepsRelapsing } from "./relapses.js";
 import { failedReleaseOf } from "./releases.js";
 import { type Correction, correctionOf, isDue } from "./resumption.js";
 import { provenGroups, revertOf } from "./revert.js";
-import { isObserved, isRevertedFor, judgeVersion } from "./rollout.js";
+import { isRevertedFor, judgeAndObserve, type Verdict } from "./rollout.js";
 import { Watch } from "./watch.js";
 
 export { canEndInPart, groupsLeftOut } from "./partial-end.js";
@@ -54,11 +54,22 @@ export interface Failure {
   readonly groups?: readonly string[];
 }
 
-/** Why the current version's deployment has to fail now, if it has to. Updates `memory`, which is for the next call. */
-export function failureOf(main: ObservedJob, memory: WatchMemory): Failure | undefined {
-  if (!main.versions[0]?.ComposeRelease) return failureOfRevert(main, memory);
+export interface Assessment {
+  /** Set if the current version's deployment has to fail now. */
+  readonly failure: Failure | undefined;
+  /** The canaries of a release are to get requests before their promotion. */
+  readonly observesCanaries: boolean;
+}
+
+/** One look at the current version. Updates `memory`, which is for the next call. */
+export function assess(main: ObservedJob, memory: WatchMemory): Assessment {
+  if (!main.versions[0]?.ComposeRelease) return { failure: failureOfRevert(main, memory), observesCanaries: false };
   const watch = new ServerWatch(main, memory);
-  const verdict = judgeVersion(watch, watch.version);
+  const { verdict, isObserved } = judgeAndObserve(watch, watch.version);
+  return { failure: failureOfRelease(watch, verdict), observesCanaries: isObserved };
+}
+
+function failureOfRelease(watch: ServerWatch, verdict: Verdict | Step): Failure | undefined {
   const isGivenUp = verdict === "failed" || (typeof verdict !== "string" && verdict.kind === "end");
   const hasCommandHadTime = watch.lastedMs("failed", verdict === "failed") >= COMMAND_LEAD_MS;
   if (hasCommandHadTime && revertOf(watch, watch.version)) return must(watch.own.failure, "the version has failed");
@@ -81,12 +92,6 @@ function relapsingGroups(watch: ServerWatch): string[] {
   const isSettled = (name: string): boolean =>
     relapsing.includes(name) || hasPassed(main, version, name) || (holdsPromotion && ready.includes(name));
   return names.every(isSettled) ? relapsing : [];
-}
-
-/** Whether the canaries of the current version, which is a release, are to get requests before their promotion. */
-export function observesCanaries(main: ObservedJob, memory: WatchMemory): boolean {
-  const watch = new ServerWatch(main, memory);
-  return isObserved(watch, watch.version);
 }
 
 function failureOfRevert(main: ObservedJob, memory: WatchMemory): Failure | undefined {

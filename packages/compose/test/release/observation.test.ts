@@ -1,7 +1,7 @@
 import { expect, test } from "@jest/globals";
 
 import { judgeVersion } from "../../src/release/rollout.js";
-import { observesCanaries } from "../../src/release/servers.js";
+import { assess } from "../../src/release/servers.js";
 import { Situation } from "../../src/release/situation.js";
 import { clusterWith, wantedOf } from "./projects.js";
 
@@ -29,7 +29,8 @@ function startRelease(more = "") {
     main,
     old: old.TaskStates.web,
     canary: canary.TaskStates.web,
-    promotesAt: (...seconds: number[]) => seconds.map((at) => !observesCanaries(main, { watchedMs: at * 1000, own })),
+    promotesAt: (...seconds: number[]) =>
+      seconds.map((at) => !assess(main, { watchedMs: at * 1000, own }).observesCanaries),
     commandAt(seconds: number) {
       const situation = new Situation(wantedOf(file(2, more)), observed, { watchedMs: seconds * 1000, own }, {});
       const verdict = judgeVersion(situation, version);

@@ -1,4 +1,4 @@
-import { canEndInPart, failureOf, groupsLeftOut, observesCanaries, type WatchMemory } from "@steppe/compose/servers";
+import { assess, canEndInPart, groupsLeftOut, isWatched, type WatchMemory } from "@steppe/compose/servers";
 import { timestampNs } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
 import { type Deployment, DeploymentStatus, DeploymentStatusDescription, PROJECT_META } from "@steppe/structs";
@@ -53,20 +53,20 @@ export class ReleaseWatcher implements Reconciler {
     this.#memories.delete(id);
     const deployment = state.get("deployments", id);
     if (deployment?.Status !== DeploymentStatus.running) return;
-    const [partial, release] = [composeReleaseOf(state, deployment, canEndInPart), composeReleaseOf(state, deployment)];
-    if (partial ?? release) run.enqueue(id, POLL_MS);
-    const leftOut = partial ? groupsLeftOut(partial) : [];
-    if (leftOut.length > 0) return await this.#endWithout(deployment, leftOut);
+    const release = composeReleaseOf(state, deployment, (main) => isWatched(main.versions) || canEndInPart(main));
     if (!release) return;
+    run.enqueue(id, POLL_MS);
+    const leftOut = groupsLeftOut(release);
+    if (leftOut.length > 0) return await this.#endWithout(deployment, leftOut);
+    if (!isWatched(release.versions)) return;
     // Nodes that cannot reach the servers cannot report their progress.
     if (this.heartbeats.suspectsPartition()) return;
     this.#memories.set(id, own);
-    const memory = { watchedMs: clock.monotonicMs(), own };
-    const failure = failureOf(release, memory);
+    const { failure, observesCanaries } = assess(release, { watchedMs: clock.monotonicMs(), own });
     if (failure)
       return void (await failDeployment(this.context, deployment, `Failed because ${failure.reason}`, failure.groups));
     if (!isPromotedAsRelease(state, deployment)) return;
-    if (observesCanaries(release, memory)) await this.#giveRequestsToCanaries(deployment);
+    if (observesCanaries) await this.#giveRequestsToCanaries(deployment);
     else if (readyToAutoPromote(state, deployment)) await promoteDeployment(this.context, deployment);
   }
 
