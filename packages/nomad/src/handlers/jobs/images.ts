@@ -62,6 +62,8 @@ export const imageHandlers = {
   },
 } satisfies Partial<Handlers>;
 
+const isEligible = ({ SchedulingEligibility }: Node): boolean => SchedulingEligibility === NodeEligibility.eligible;
+
 /** The nodes that can take the job's only group. Those that run it come first. */
 function nodesFor(view: ReadView, job: Job): Node[] {
   const [group] = job.TaskGroups;
@@ -78,11 +80,15 @@ function nodesFor(view: ReadView, job: Job): Node[] {
   const spare: Node[] = [];
   for (const node of view.scan("nodes")) {
     if (spare.length === SPARE_NODES_MAX) break;
-    if (!running.has(node.ID) && node.SchedulingEligibility === NodeEligibility.eligible && fits(node))
-      spare.push(node);
+    if (!running.has(node.ID) && isEligible(node) && fits(node)) spare.push(node);
   }
-  const own = [...running].sort().map((id) => view.get("nodes", id));
-  return [...own.filter(fits).slice(0, RUNNING_NODES_MAX), ...spare];
+  const own = [...running]
+    .sort()
+    .map((id) => view.get("nodes", id))
+    .filter(fits);
+  const eligible = [...own.filter(isEligible).slice(0, RUNNING_NODES_MAX), ...spare];
+  // An ineligible node gets no new copy, so it must not stop a release. It can still tell what the image's name means.
+  return eligible.length > 0 ? eligible : own.slice(0, 1);
 }
 
 async function pullOn({ state, nodeAgents }: ServerContext, node: Node, pull: ImagePull): Promise<NodeImage> {

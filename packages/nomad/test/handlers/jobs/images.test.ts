@@ -44,6 +44,18 @@ test("an image is pulled on the nodes that can run the group", async () => {
   expect(statusesOf(await server.ask("PUT", "/v1/images/pull", { ...PULL, Constraints }))).toEqual({ new: "present" });
 });
 
+test("an ineligible node with a copy is asked only if no other node can take the new one", async () => {
+  const server = await cluster();
+  const pull = { ...PULL, TaskGroup: "g" };
+  const TaskGroups = [{ Name: "g", Tasks: [{ Name: "web", Driver: "docker", Config: { image: "app:0" } }] }];
+  await server.ask("PUT", "/v1/jobs", { Job: { ID: "shop", TaskGroups } });
+  server.place(server.state.get("jobs", "default\0shop"), uuid("1"), uuid("a"));
+  await server.ask("PUT", `/v1/node/${uuid("a")}/eligibility`, { Eligibility: "ineligible" });
+  expect(Object.keys(statusesOf(await server.ask("PUT", "/v1/images/pull", pull)))).toEqual(["away", "old"]);
+  const Constraints = [{ LTarget: "${node.unique.name}", RTarget: "new", Operand: "=" }];
+  expect(statusesOf(await server.ask("PUT", "/v1/images/pull", { ...pull, Constraints }))).toEqual({ new: "present" });
+});
+
 test("no node is asked while a server would refuse a job with a digest", async () => {
   const response = await (await cluster(7)).ask("PUT", "/v1/images/pull", PULL);
   expect(Object.values(statusesOf(response))).toEqual(["outdated", "outdated", "outdated"]);
