@@ -145,7 +145,7 @@ export class CheckRunner {
     const startMs = clock.monotonicMs();
     const isInObservation = this.#options.isObserved && this.#startEndMs !== undefined && !this.#hasStarted;
     const slowMs = Math.min(timeoutMs, Math.max(SLOW_PROBE.minMs, SLOW_PROBE.factor * this.#lastSuccessMs));
-    this.#timer = isInObservation ? clock.after(slowMs, () => this.#markPending(), BACKGROUND) : undefined;
+    this.#timer = isInObservation ? clock.after(slowMs, () => this.#markHanging(slowMs), BACKGROUND) : undefined;
     let result: ProbeResult | undefined;
     try {
       result = await probe(timeoutMs, this.#stop.signal);
@@ -169,6 +169,13 @@ export class CheckRunner {
     const intervalMs = Math.max(MIN_INTERVAL_MS, Math.min(check.Interval / NS_PER_MS, longestMs));
     // Jitter spreads out checks that started together.
     this.#timer = clock.after(intervalMs * (0.95 + 0.1 * random.next()), () => inBackground(this.#probe()), BACKGROUND);
+  }
+
+  /** The output of the last probe would not explain the status. */
+  #markHanging(slowMs: number): void {
+    this.#output = `nomad: the check hangs: it has not ended within ${Math.round(slowMs / 1000)} s`;
+    this.#report = undefined;
+    this.#markPending();
   }
 
   /** An unknown status delays a canary's promotion, and returns its requests to an old copy if there still is one. */

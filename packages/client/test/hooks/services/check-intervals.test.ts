@@ -4,8 +4,10 @@ import { seededRandom } from "@steppe/shared";
 import { ManualClock } from "../../../../shared/test/manual-clock.js";
 import { CheckRunner } from "../../../src/hooks/services/check-runner.js";
 
-/** The state at each of these seconds of a container's default check, whose probe fails in the given span. */
-async function statesAt(seconds: number[], isObserved: boolean, [from, to]: number[], hangs = false) {
+const statesAt = async (...args: Parameters<typeof looksAt>) => (await looksAt(...args)).map(({ state }) => state);
+
+/** A container's default check at each of these seconds. Its probe fails in the given span. */
+async function looksAt(seconds: number[], isObserved: boolean, [from, to]: number[], hangs = false) {
   const clock = new ManualClock();
   const startMs = clock.monotonicMs();
   const elapsed = () => (clock.monotonicMs() - startMs) / 1000;
@@ -18,7 +20,7 @@ async function statesAt(seconds: number[], isObserved: boolean, [from, to]: numb
       FailuresBeforeCritical: 2,
     },
     probe: (timeoutMs) => {
-      if (elapsed() < from || elapsed() >= to) return Promise.resolve({ status: "passing" });
+      if (elapsed() < from || elapsed() >= to) return Promise.resolve({ status: "passing", output: "ok" });
       return new Promise((resolve) => clock.after(hangs ? timeoutMs : 0, () => resolve({ status: "critical" })));
     },
     isObserved,
@@ -27,13 +29,13 @@ async function statesAt(seconds: number[], isObserved: boolean, [from, to]: numb
     random: seededRandom(1),
   });
   runner.start();
-  const states: string[] = [];
+  const looks: { state: string; outputs: string[] }[] = [];
   for (const second of seconds) {
     while (elapsed() < second) await clock.pass(250);
-    states.push(runner.state);
+    looks.push({ state: runner.state, outputs: [runner.result.Output, runner.report] });
   }
   runner.stop();
-  return states;
+  return looks;
 }
 
 test("a canary whose check begins to fail just after it is healthy is critical before its promotion", async () => {
@@ -44,6 +46,16 @@ test("a canary whose check begins to fail just after it is healthy is critical b
 test("its first failure, or a probe that hangs, makes its status unknown", async () => {
   expect(await statesAt([12.5], true, [10, Infinity])).toEqual(["pending"]);
   expect(await statesAt([14, 18, 120], true, [10, Infinity], true)).toEqual(["passing", "pending", "critical"]);
+});
+
+test("the output of a probe that hangs says so, until a probe ends", async () => {
+  const hang = "nomad: the check hangs: it has not ended within 5 s";
+  const looks = await looksAt([14, 18, 50], true, [10, 20], true);
+  expect(looks.map(({ outputs }) => outputs)).toEqual([
+    ["ok", "ok"],
+    [hang, hang],
+    ["ok", "ok"],
+  ]);
 });
 
 test("its recovery shows as soon", async () => {
