@@ -245,7 +245,8 @@ describe("a version that changes a group and one that depends on it", () => {
 
   test.each([
     ["a Compose release", { Released: [] }, ["api2", "web1"]],
-    ["a Compose rollback", { Released: [], IsRollback: true }, ["api2", "web2"]],
+    ["a Compose rollback", { Released: [], IsRollback: true }, ["api2", "web1"]],
+    ["any other job", null, ["api2", "web2"]],
   ])("as %s with the tasks of a version that was given up", (_name, ComposeRelease, started) => {
     const state = running(stack(1));
     state.run(stack(2));
@@ -253,8 +254,71 @@ describe("a version that changes a group and one that depends on it", () => {
     state.run(stack(1));
     state.becomeHealthy();
     expect(state.releases).toEqual(["api1", "web1"]);
-    state.run({ ...stack(2), ComposeRelease });
+    state.run({ ...stack(2), ComposeRelease, Meta: ComposeRelease && { compose_project: "web" } });
     expect(state.releases).toEqual(started);
+  });
+
+  describe.each([
+    ["rollback", { ComposeRelease: { Released: [], IsRollback: true } }],
+    ["revert", {}],
+  ])("as a Compose %s", (_name, fields) => {
+    const project = (job: Job, more = {}): Job => ({ ...job, Meta: { compose_project: job.ID }, ...more });
+    const apis = (state: Release) => state.liveAllocs(state.job).filter(({ TaskGroup }) => TaskGroup === "api");
+    function released(api = {}, apiRelease = 2): Release {
+      const state = running(project(stack(1, api)));
+      state.run(project(stack(2, api, {}, apiRelease)));
+      state.becomeHealthy();
+      const deployment = [...state.store.scan("deployments")].find(deploymentActive);
+      if (deployment) state.apply("deploymentPromote", { deploymentID: deployment.ID, groups: null, nowNs: 1 });
+      state.becomeHealthy();
+      expect(state.releases).toEqual([`api${apiRelease}`, "web2"]);
+      return state;
+    }
+
+    test("waits for a dependency that stops first", () => {
+      const state = released();
+      state.run(project(stack(1), fields));
+      state.reevaluate();
+      expect(state.releases).toEqual(["api1", "web2"]);
+      state.becomeHealthy();
+      expect(state.releases).toEqual(["api1", "web1"]);
+    });
+
+    test("stops waiting when that dependency has failed", () => {
+      const state = released();
+      state.run(project(stack(1), fields));
+      state.report(apis(state)[0], "running", false);
+      state.reevaluate();
+      expect(state.releases).toEqual(["api1", "web1"]);
+    });
+
+    test("does not wait for one that finds no node", () => {
+      const state = released();
+      const nodeID = apis(state)[0].NodeID;
+      const pinned = { Constraints: [{ LTarget: "${node.unique.id}", Operand: "=", RTarget: nodeID }] };
+      state.apply("nodeEligibility", { nodeID, eligibility: "ineligible", nowMs: state.nowMs, evaluations: [] });
+      state.run(project(stack(1, pinned), fields));
+      state.reevaluate();
+      expect(state.releases).toContain("web1");
+    });
+
+    test.each([
+      ["serves", "running", ["api1", "api2", "web1"]],
+      ["has crashed", "pending", ["api1", "api2", "web2"]],
+    ])("waits for one that starts first only if it is down: it %s", (_, status, started) => {
+      const canary = { Update: { Canary: 1 } };
+      const state = released(canary);
+      if (status !== "running") state.report(apis(state)[0], status);
+      state.run(project(stack(1, canary), fields));
+      expect(state.releases).toEqual(started);
+    });
+
+    test("does not wait for an unchanged one that is down", () => {
+      const state = released({}, 1);
+      state.report(apis(state)[0], "pending");
+      state.run(project(stack(1), fields));
+      expect(state.releases).toEqual(["api1", "web1"]);
+    });
   });
 
   test("does not wait for a group that is only updated in place", () => {

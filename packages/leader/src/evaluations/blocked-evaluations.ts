@@ -1,5 +1,5 @@
 import { type Change, jobKey, pluginIDsOf, pluginStateOn, SCHEDULER_CONFIG_KEY } from "@steppe/state";
-import { admittedChildren, preemptionEnabled, unmetReason, type UsageCache } from "@steppe/scheduler";
+import { admittedChildren, isStillAwaited, preemptionEnabled, type UsageCache } from "@steppe/scheduler";
 import {
   changesNodeStatus,
   clientTerminal,
@@ -373,8 +373,7 @@ export class BlockedEvaluations implements Reconciler {
     for (const key of waiting) {
       const evaluation = this.#byJob.get(key);
       const met = evaluation?.AwaitedJobs?.some(
-        ({ JobID, ...rest }) =>
-          rest.Condition === QUEUED || unmetReason(state, { ...rest, Job: JobID }, key) === undefined,
+        (awaited) => awaited.Condition === QUEUED || !isStillAwaited(state, key, awaited),
       );
       if (evaluation && met) this.#broker.enqueue(evaluation);
     }

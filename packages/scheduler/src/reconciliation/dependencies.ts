@@ -1,4 +1,4 @@
-import { jobKey, type ReadView } from "@steppe/state";
+import { deploymentOf, jobKey, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
   type Allocation,
@@ -7,10 +7,13 @@ import {
   dependenciesOf,
   type Dependency,
   DependencyCondition,
+  findGroup,
   hasSucceeded,
   isParameterized,
   isPeriodic,
   type Job,
+  PROJECT_META,
+  restartsOf,
   runsOnEveryNode,
   type TaskGroup,
   terminalStatus,
@@ -32,9 +35,7 @@ export function unmetDependencies(
   group: TaskGroup,
   allocs: readonly Allocation[],
 ): readonly AwaitedJob[] {
-  const dependencies = dependenciesOf(job, group.Name);
-  if (dependencies.length === 0 || group.Count === 0 || hasBegun(view, job, group, allocs)) return [];
-  return dependencies.flatMap((dependency) => {
+  return awaitedDependencies(view, job, group, allocs).flatMap((dependency) => {
     const reason = unmetReason(view, dependency, jobKey(job.Namespace, job.ID));
     if (reason === undefined) return [];
     const { Namespace, Job: JobID, Group, Condition } = dependency;
@@ -42,12 +43,62 @@ export function unmetDependencies(
   });
 }
 
-/** Whether the group has had an allocation of this version, or the version only scales, adjusts or reverts it. */
-function hasBegun(view: ReadView, job: Job, group: TaskGroup, allocs: readonly Allocation[]): boolean {
-  const own = allocs.filter((alloc) => presentGroup(alloc) === group.Name && alloc.Job.CreateIndex === job.CreateIndex);
-  if (own.some((alloc) => alloc.Job.Version === job.Version)) return true;
-  return startedVersions(view, job, group, own).some((version) => !needsReplacement(version, job, group.Name));
+/** Whether the job with this key still waits for what one of its evaluations has named. */
+export function isStillAwaited(view: ReadView, key: string, { JobID, ...awaited }: AwaitedJob): boolean {
+  if (unmetReason(view, { ...awaited, Job: JobID }, key) === undefined) return false;
+  const job = view.get("jobs", key);
+  const group = findGroup(job, awaited.TaskGroup);
+  if (!job || !group || !isComposeProject(job)) return true;
+  const allocs = view.byIndex("allocations", "byJob", key);
+  return awaitedDependencies(view, job, group, allocs).some(({ Group }) => Group === awaited.Group);
 }
+
+const isComposeProject = ({ ID, Meta }: Job): boolean => Meta?.[PROJECT_META] === ID;
+
+/**
+ * None if the group has had an allocation of this version, or the version only scales, adjusts or reverts it. But a
+ * Compose service may never recover from a start without its dependency, so its return waits for a restart of that.
+ */
+function awaitedDependencies(
+  view: ReadView,
+  job: Job,
+  group: TaskGroup,
+  allocs: readonly Allocation[],
+): readonly Dependency[] {
+  const dependencies = dependenciesOf(job, group.Name);
+  if (dependencies.length === 0 || group.Count === 0) return [];
+  const own = allocs.filter((alloc) => presentGroup(alloc) === group.Name && alloc.Job.CreateIndex === job.CreateIndex);
+  if (own.some((alloc) => alloc.Job.Version === job.Version)) return [];
+  const hasSameTasks = (version: Job): boolean => !needsReplacement(version, job, group.Name);
+  if (!startedVersions(view, job, group, own).some(hasSameTasks)) return dependencies;
+  if (!isComposeProject(job) || own.some((alloc) => !terminalStatus(alloc) && hasSameTasks(alloc.Job))) return [];
+  return dependencies.filter((dependency) => isRestarting(view, job, dependency));
+}
+
+/**
+ * Whether the job's version replaces the dependency, and no copy of it serves meanwhile. This ends with any sign that
+ * the dependency will not be back soon, because a return must not wait for a service that stays down.
+ */
+function isRestarting(view: ReadView, job: Job, { Job: jobID, Group, Condition }: Dependency): boolean {
+  const group = jobID === job.ID ? findGroup(job, Group) : undefined;
+  if (!group) return false;
+  const allocs = view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID));
+  const own = allocs.filter((alloc) => presentGroup(alloc) === Group && alloc.Job.CreateIndex === job.CreateIndex);
+  const outdated = outdatedVersions(job, group, own);
+  const stays = (alloc: Allocation): boolean => Boolean(group.Update?.Canary) || !outdated.has(alloc.Job);
+  if (own.some((alloc) => stays(alloc) && meets(view, alloc, job, Condition))) return false;
+  const created = own.filter(({ CreateIndex }) => CreateIndex > job.JobModifyIndex);
+  if (created.length > 0) return created.every(isInFirstStart);
+  if (!own.some((alloc) => outdated.has(alloc.Job) && isPresent(alloc))) return false;
+  // The plan that creates the deployment also places the new copy, unless that waits too or finds no node.
+  return !deploymentOf(view, job) || unmetDependencies(view, job, group, allocs).length > 0;
+}
+
+const isPresent = (alloc: Allocation): boolean =>
+  !terminalStatus(alloc) && alloc.ClientStatus !== AllocClientStatus.unknown;
+
+const isInFirstStart = (alloc: Allocation): boolean =>
+  isPresent(alloc) && restartsOf(alloc) === 0 && typeof alloc.DeploymentStatus?.Healthy !== "boolean";
 
 /** The versions whose tasks the group may run without waiting. None, if it starts afresh or repeats batch work. */
 function startedVersions(view: ReadView, job: Job, group: TaskGroup, allocs: readonly Allocation[]): Job[] {
@@ -55,7 +106,7 @@ function startedVersions(view: ReadView, job: Job, group: TaskGroup, allocs: rea
   if (!running) return [...new Set(allocs.filter((alloc) => !terminalStatus(alloc)).map((alloc) => alloc.Job))];
   // The allocations of the version that a revert returns to may have been collected.
   const stable = earlierVersions(view, job).filter(({ Stable, Version }) => Stable && Version < running.Version);
-  // A Compose release that repeats a failed one keeps its order. Its reverts and rollbacks must not wait.
+  // A Compose release that repeats a failed one keeps its order. Its reverts and rollbacks only await restarts.
   const keepsOrder = job.ComposeRelease && !job.ComposeRelease.IsRollback;
   const recent = keepsOrder ? allocs.filter((alloc) => !terminalStatus(alloc)) : allocs;
   return [...new Set(recent.map((alloc) => alloc.Job)), running, ...stable];
