@@ -1,7 +1,7 @@
 import type { Socket } from "node:net";
-import { PassThrough } from "node:stream";
+import { PassThrough, type Writable } from "node:stream";
 
-import { inBackground, sleep, systemClock } from "@steppe/shared";
+import { BACKGROUND, inBackground, sleep, systemClock } from "@steppe/shared";
 
 import type { ExecProcess, ExecRequest } from "../contract/driver.js";
 import type { Engine } from "../engine/engine.js";
@@ -17,6 +17,8 @@ interface ExecState {
 const EXIT_POLLS = 100;
 const EXIT_POLL_MS = 50;
 const UNKNOWN_EXIT = 255;
+const CTRL_D = "\x04";
+const CTRL_D_INTERVAL_MS = 1000;
 
 /** Runs a command in a container through the engine's exec API. @throws the engine client's errors */
 export async function startContainerExec(
@@ -40,14 +42,14 @@ export async function startContainerExec(
     },
   });
   const path = `/exec/${id}/start`;
-  const { socket, stdout, stderr, closed } = await openStreams(
+  const { socket, stdin, stdout, stderr, closed } = await openStreams(
     engine,
     { path, body: { Detach: false, Tty: tty } },
     tty,
   );
   const inspect = () => engine.json<ExecState>({ path: `/exec/${id}/json` });
   return {
-    stdin: socket,
+    stdin,
     stdout,
     stderr,
     exited: closed.then(() => exitCode(inspect)).finally(() => socket.destroy()),
@@ -58,7 +60,7 @@ export async function startContainerExec(
   };
 }
 
-export interface ContainerStreams extends Pick<ExecProcess, "stdout" | "stderr"> {
+export interface ContainerStreams extends Pick<ExecProcess, "stdin" | "stdout" | "stderr"> {
   readonly socket: Socket;
   readonly closed: Promise<void>;
 }
@@ -82,7 +84,24 @@ export async function openStreams(
     socket.once("end", resolve);
     socket.once("close", resolve);
   });
-  return { socket, stdout, stderr, closed };
+  return { socket, stdin: tty ? terminalInput(socket, closed) : socket, stdout, stderr, closed };
+}
+
+/**
+ * With a terminal, the engine takes the end of the input for a client that has left, and drops the rest of the output.
+ * So the connection stays open, and the end is typed as Ctrl-D. That is repeated, because each ends only one read, and
+ * a program that changes the terminal's mode discards an earlier one.
+ */
+function terminalInput(socket: Socket, closed: Promise<void>): Writable {
+  const input = new PassThrough();
+  input.pipe(socket, { end: false });
+  input.once("end", () => {
+    const typeEnd = (): void => void (socket.writable && !socket.writableNeedDrain && socket.write(CTRL_D));
+    typeEnd();
+    const timer = systemClock.every(CTRL_D_INTERVAL_MS, typeEnd, BACKGROUND);
+    inBackground(closed.then(() => timer.clear()));
+  });
+  return input;
 }
 
 async function demultiplex(source: AsyncIterable<Buffer>, stdout: PassThrough, stderr: PassThrough): Promise<void> {

@@ -107,10 +107,7 @@ async function attach(engine: Engine, id: string, tty: boolean): Promise<Attache
 }
 
 function attachedProcess(engine: Engine, task: TaskConfig, handle: TaskHandle, streams: AttachedStreams): ExecProcess {
-  const { socket, stdout, stderr, closed, engineLost, close } = streams;
-  const stdin = new PassThrough();
-  // With a terminal, the engine takes the end of the input for a client that has left, and ends the output too.
-  stdin.pipe(socket, { end: stderr !== undefined });
+  const { socket, stdin, stdout, stderr, closed, engineLost, close } = streams;
   let hasExited = false;
   const exited = handle.wait().finally(() => (hasExited = true));
   const exitCode = closed.then(() => exitCodeOf(engine, handle, engineLost)).finally(close);

@@ -147,6 +147,11 @@ withEngine("a container engine", () => {
       await terminal?.resize({ height: 31, width: 97 });
       expect(await textOf(terminal as ExecProcess)).toContain("31 97");
       expect(await terminal?.exited).toBe(0);
+      // As from cron: the input ends before the command has written anything.
+      const unattended = await handle.exec?.({ command: ["sh", "-c", "cat >/dev/null; echo dump; exit 4"], tty: true });
+      unattended?.stdin.end("unfinished line");
+      expect(await textOf(unattended as ExecProcess)).toContain("dump");
+      expect(await unattended?.exited).toBe(4);
     } finally {
       await handle.kill("SIGKILL", 1_000);
       await handle.dispose?.();
