@@ -1,6 +1,6 @@
 import { expect, test } from "@jest/globals";
 
-import { failureReason, restartStage, RUN_LIMIT_DESCRIPTION, runOutcome } from "../src/index.js";
+import { failureReason, restartOrder, restartStage, RUN_LIMIT_DESCRIPTION, runOutcome } from "../src/index.js";
 
 const JOB = { Type: "batch", TaskGroups: [{ Count: 1 }, { Count: 1 }] };
 const work = (Name: string, fields = {}) => ({ Name, DesiredStatus: "run", ClientStatus: "complete", ...fields });
@@ -50,4 +50,21 @@ test("work that was preempted and not replaced has failed for that reason, whate
   const preempted = work("upload", { DesiredStatus: "evict", NodeName: "m1", TaskStates });
   expect(runOutcome(JOB, [work("dump"), preempted]).status).toBe("failed");
   expect(failureReason(preempted)).toBe("it was preempted on m1");
+});
+
+test("a restart takes a group after those that it depends on, and otherwise first the copies that do not serve", () => {
+  const needs = (Group: string, Job = "shop") => ({ Namespace: "default", Job, Group });
+  const TaskGroups = [
+    { Name: "proxy", DependsOn: [needs("db"), needs("web")] },
+    { Name: "web", DependsOn: [needs("db")] },
+    { Name: "db", DependsOn: [needs("proxy", "other")] },
+  ];
+  const copies = [
+    { ...copy({}), ID: "proxy", TaskGroup: "proxy" },
+    { ...copy({}), ID: "web", TaskGroup: "web" },
+    { ...copy({ Health: "unhealthy" }), ID: "broken web", TaskGroup: "web" },
+    { ...copy({}), ID: "db", TaskGroup: "db" },
+  ];
+  const order = restartOrder({ Namespace: "default", ID: "shop", TaskGroups }, copies);
+  expect(order.map(({ ID }) => ID)).toEqual(["db", "broken web", "web", "proxy"]);
 });

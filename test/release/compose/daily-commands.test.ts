@@ -129,6 +129,21 @@ unlessMissing(missingForDockerMachine).describe("the daily commands, with a team
     expect(await steppe("exec -job -task web shop cat /site.conf")).toBe("a setting\n");
   });
 
+  test("with a terminal, the end of the input ends neither the command nor its output", async () => {
+    const script = "cat >/dev/null; sleep 1; echo dump; exit 4";
+    await inside("web", `echo '${script}' >/local/late.sh`);
+    for (const flags of ["-t", "-it", "-t -i=false"])
+      expect(await steppe(`compose exec ${flags} web sh /local/late.sh`, { code: 4 })).toBe("dump\r\n");
+    for (const verb of ["exec", "run"])
+      expect(await steppe(`compose ${verb} -t web sh`, { input: "echo $((6 * 7))\n" })).toContain("42\r\n");
+  });
+
+  test("restart takes a service after those that it depends on", async () => {
+    const idOf = async (service: string) => (await steppe(`compose ps -q ${service}`)).slice(0, 8);
+    const order = new RegExp(`Restarting ${await idOf("db")}[^]*Restarting ${await idOf("web")}`);
+    for (const line of ["compose restart", "compose restart web db"]) expect(await steppe(line)).toMatch(order);
+  });
+
   test("port-forward carries both directions, reaches no port of the node, and outlasts a restart", async () => {
     const ports = ["db 15432:5432", "web 17000:7", "web 9000", "web 14646:4646"];
     const calls = await Promise.all(ports.map((words) => begin(`port-forward shop ${words}`, "Forwarding")));

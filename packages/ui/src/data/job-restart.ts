@@ -39,7 +39,7 @@ export async function restartJob(
   signal: AbortSignal,
 ): Promise<void> {
   const all = await request<AllocListStub[]>(jobPath({ id: job.ID, namespace: job.Namespace }, "/allocations"));
-  const running = restartOrder(all);
+  const running = restartOrder(job, all);
   if (running.length === 0) throw new RequestError(400, "The job has no running allocation");
   const [broken] = job.Type === "service" ? job.TaskGroups.flatMap((group) => restartObstacle(group, all) ?? []) : [];
   if (broken) throw new RequestError(400, `${broken.Name} has failed. First replace it with "Try again"`);

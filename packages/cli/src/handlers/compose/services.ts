@@ -1,6 +1,7 @@
 // The commands of `steppe compose` that only translate their words for the handler of another command.
 import { errorMessage } from "@steppe/shared";
 import { EXEC_ENVIRONMENT_HEADER } from "@steppe/structs";
+import { dependencyDepths } from "@steppe/structs/outcomes";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
@@ -121,7 +122,9 @@ export async function exec(invocation: Invocation): Promise<number> {
 
 export async function restart(invocation: Invocation): Promise<number> {
   const project = await findReleased(invocation, { changes: true });
-  const tasks = [...new Set(invocation.args)].map((name) => requireLasting(project, name).task.Name);
+  const named = [...new Set(invocation.args)].map((name) => requireLasting(project, name));
+  const depthOf = ({ job, group }: ReleasedService): number => dependencyDepths(job)(group.Name);
+  const tasks = named.sort((a, b) => depthOf(a) - depthOf(b)).map(({ task }) => task.Name);
   if (!project.rows.some(({ ID }) => ID === project.name))
     throw errors.invalid({ reason: `no service of "${project.name}" keeps running: use \`steppe compose run\`` });
   for (const [at, task] of (tasks.length > 0 ? tasks : [undefined]).entries()) {

@@ -58,7 +58,7 @@ export async function restartJob(invocation: Invocation): Promise<number> {
     throw errors.invalid({ reason: "a sysbatch allocation that stops is not replaced: leave out -reschedule" });
   const isChosen = choiceOf(invocation, job);
   const all = await api.request("listJobAllocations", byId(name));
-  const running = restartOrder(all.filter(isChosen));
+  const running = restartOrder(job, all.filter(isChosen));
   if (running.length === 0) return report(invocation, nothingToRestart(invocation, job, all.filter(isChosen)));
   const size = batchSize(flags.text("batch-size") ?? "1", running.length);
   const refusal = refusalOf(job, all, running, size);
@@ -217,6 +217,8 @@ async function restartInPlace(invocation: Invocation, restart: Restart): Promise
   const task = flags.text("task");
   const body = { TaskName: task ?? "", AllTasks: flags.switch("all-tasks"), Rolling: isRolling };
   const why = `See why with ${commandFor("why", job)}`;
+  // The job's health may describe another group, which says nothing about this restart.
+  const cause = job.TaskGroups.length === 1 ? job : undefined;
   await sendOnce(invocation, () => api.request("restartAllocation", { id, body }));
   const verdict = await wait(invocation, async (state) => {
     const now = await state.watch("getAllocation", { id });
@@ -225,7 +227,7 @@ async function restartInPlace(invocation: Invocation, restart: Restart): Promise
     const unhealthy = (): Verdict =>
       failed(`${Name} is not healthy after its restart: ${failureReason(now)}`, why, now);
     const within = (ms: number, what: string, otherwise: () => Verdict) =>
-      state.hasWaitedFor(what, ms) ? otherwise() : waitingFor(what, job);
+      state.hasWaitedFor(what, ms) ? otherwise() : waitingFor(what, cause);
     switch (restartStage(before, now, task)) {
       case "unseen":
         return within(REQUEST_SEEN_MS, `node ${now.NodeName} to report the restart of ${Name}`, () =>

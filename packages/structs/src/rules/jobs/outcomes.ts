@@ -2,6 +2,7 @@
 // This module imports no schema, so that the command line and the browser can load it quickly.
 import type { Allocation } from "../../objects/allocations/allocation.js";
 import type { TaskState } from "../../objects/allocations/task-state.js";
+import type { Dependency } from "../../objects/jobs/dependency.js";
 import type { Job } from "../../objects/jobs/job.js";
 import type { TaskGroup } from "../../objects/jobs/task-group.js";
 import {
@@ -162,11 +163,28 @@ const lastEventTime = ({ Events }: TaskState): number | undefined => Events?.at(
 const hasStopped = (earlier: TaskState, now: TaskState): boolean =>
   now.StartedAt !== earlier.StartedAt || now.Restarts > earlier.Restarts;
 
-/** The allocations that a restart of a job takes, in its order: first those whose restart costs nothing. */
-export const restartOrder = <Alloc extends AllocationFacts>(allocs: readonly Alloc[]): Alloc[] =>
-  allocs
+/**
+ * The allocations that a restart of a job takes, in its order. Dependencies come first, because their restart breaks
+ * the connections of their callers. Among the others, those that do not serve come first, because that costs nothing.
+ */
+export function restartOrder<Alloc extends AllocationFacts>(job: Job, allocs: readonly Alloc[]): Alloc[] {
+  const depthOf = dependencyDepths(job);
+  return allocs
     .filter((alloc) => alloc.ClientStatus === AllocClientStatus.running && !serverTerminal(alloc))
-    .sort((a, b) => Number(isServing(a)) - Number(isServing(b)));
+    .sort((a, b) => depthOf(a.TaskGroup) - depthOf(b.TaskGroup) || Number(isServing(a)) - Number(isServing(b)));
+}
+
+/** For each group, the length of the longest chain of the job's own groups that it depends on. */
+export function dependencyDepths({ ID, Namespace, TaskGroups }: Job): (group: string) => number {
+  const depths = new Map<string, number>();
+  const isUnranked = (dependency: Dependency): boolean =>
+    dependency.Job === ID && dependency.Namespace === Namespace && !depths.has(dependency.Group);
+  for (let depth = 0; ; depth++) {
+    const next = TaskGroups.filter(({ Name, DependsOn }) => !depths.has(Name) && !DependsOn?.some(isUnranked));
+    if (next.length === 0) return (group) => depths.get(group) ?? depth;
+    for (const { Name } of next) depths.set(Name, depth);
+  }
+}
 
 /** A failed copy that nothing will replace, if such copies alone would hold back the group's restarts for ever. */
 export function restartObstacle<Alloc extends AllocationFacts & Pick<Allocation, "FollowupEvalID">>(
