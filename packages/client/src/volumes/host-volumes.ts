@@ -1,7 +1,7 @@
 import { mkdir, stat } from "node:fs/promises";
 import * as path from "node:path";
 
-import { type Logger, Mutex } from "@steppe/shared";
+import { isDiskFull, type Logger, Mutex } from "@steppe/shared";
 import {
   type HostVolume,
   type HostVolumeOperation,
@@ -26,13 +26,18 @@ interface StoredVolume extends HostVolume {
 }
 
 const isOffered = ({ IsRetired, Incoming }: StoredVolume): boolean => !IsRetired && !Incoming;
+const asRetired = (volume: StoredVolume): StoredVolume => ({
+  ...volume,
+  Name: `retired-${volume.ID}`,
+  IsRetired: true,
+});
 
 export interface HostVolumesOptions {
   /** The directory of the file that lists the volumes. */
   readonly directory: string;
   /** The parent directory of created volumes. */
   readonly volumesDirectory: string;
-  /** Called after each change has been saved. */
+  /** Called after each change. */
   readonly onChange: () => void;
   /** The node's allocations. */
   readonly runners?: () => Iterable<VolumeUser>;
@@ -138,7 +143,7 @@ export class HostVolumes {
         if (volume.Incoming) await this.#put({ ...volume, Name, Incoming: undefined });
       } else if (State === HostVolumeState.retired && volume) {
         this.#requireUnused(volume);
-        await this.#put({ ...volume, Name: `retired-${ID}`, IsRetired: true });
+        await this.#put(asRetired(volume));
       } else if (State === HostVolumeState.discarded && volume?.Incoming) {
         // The files go first, because they may be what has filled the disk.
         await this.#plugin.delete(ID);
@@ -177,10 +182,26 @@ export class HostVolumes {
     const volume = this.#volumes.get(ID);
     if (volume === undefined) return {};
     this.#requireUnused(volume);
-    // Stop advertising the volume before removing it. The directory of a registered volume is never removed.
+    // The directory of a registered volume is never removed.
+    if (volume.PluginID === MKDIR_PLUGIN.id) {
+      await this.#withdraw(volume);
+      await this.#plugin.delete(ID);
+    }
+    // The record goes last, so that a repeated request finishes an interrupted one.
     await this.#store([...this.#volumes.values()].filter((other) => other.ID !== ID));
-    if (volume.PluginID === MKDIR_PLUGIN.id) await this.#plugin.delete(ID);
     return {};
+  }
+
+  /** No task may start on files that are being deleted. A full disk must not prevent the deletion that frees it. */
+  async #withdraw(volume: StoredVolume): Promise<void> {
+    const retired = asRetired(volume);
+    try {
+      await this.#put(retired);
+    } catch (error) {
+      if (!isDiskFull(error)) throw error;
+      this.#volumes = new Map(this.#volumes).set(volume.ID, retired);
+      this.#options.onChange();
+    }
   }
 
   #save({ ID, Name }: HostVolumeOperation, Path: string, PluginID: string): Promise<void> {

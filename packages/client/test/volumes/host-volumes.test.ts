@@ -1,13 +1,14 @@
-import { existsSync, mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import type { HostVolumeReport, Node } from "@steppe/structs";
-import { afterEach, beforeEach, expect, test } from "@jest/globals";
+import { afterEach, beforeEach, expect, jest, test } from "@jest/globals";
 
 import type { NodeRequest } from "../../src/http/message.js";
 import { volumeOperations } from "../../src/http/volume-operations.js";
 import { HostVolumes } from "../../src/volumes/host-volumes.js";
+import { MkdirPlugin } from "../../src/volumes/mkdir-plugin.js";
 
 let directory: string;
 let changes: number;
@@ -68,6 +69,30 @@ test("what is deleted is gone, with what was in it; what was registered is only 
   await order("delete", { ID: OTHER });
   await order("delete", { ID: OTHER });
   expect([existsSync(made.HostPath), existsSync(own), shown().HostVolumes]).toEqual([false, true, null]);
+});
+
+test("a full disk does not keep a volume's files from being deleted", async () => {
+  const { HostPath } = await create();
+  writeFileSync(join(HostPath, "large"), "data");
+  // A write through this link fails with ENOSPC.
+  const temporary = join(directory, "state/host-volumes.json.copy.tmp");
+  symlinkSync("/dev/full", temporary);
+  await expect(order("delete", { ID })).rejects.toThrow("ENOSPC");
+  expect([existsSync(HostPath), shown().HostVolumes]).toEqual([false, null]);
+  rmSync(temporary);
+  await order("delete", { ID });
+  volumes = await open();
+  expect(shown().HostVolumes).toBeNull();
+});
+
+test("a deletion that was interrupted offers the volume no more, and is finished by the next request", async () => {
+  const { HostPath } = await create();
+  const failing = jest.spyOn(MkdirPlugin.prototype, "delete").mockRejectedValue(new Error("interrupted"));
+  await expect(order("delete", { ID }).finally(() => failing.mockRestore())).rejects.toThrow("interrupted");
+  volumes = await open();
+  expect([existsSync(HostPath), shown().HostVolumes]).toEqual([true, null]);
+  await order("delete", { ID });
+  expect(existsSync(HostPath)).toBe(false);
 });
 
 test("a volume of the configuration stands above a made one of the same name", async () => {
