@@ -3,8 +3,8 @@ import {
   AllocClientStatus,
   type Allocation,
   clientTerminal,
-  DISK_ATTRIBUTES,
   groupVolumeUses,
+  isNearlyFull,
   isUnreachableNode,
   type Job,
   JobType,
@@ -53,7 +53,7 @@ export class LowDiskRule {
 
   /** Why the copy with this index cannot be placed on the node, if it cannot. */
   refusal(node: Node, index: number): string | undefined {
-    if (!isLow(node)) return this.heldCopies.has(index) ? FILLED_ELSEWHERE_REASON : undefined;
+    if (!isNearlyFull(node)) return this.heldCopies.has(index) ? FILLED_ELSEWHERE_REASON : undefined;
     const { byNode, hasFilledDisk } = this.#last;
     if (hasFilledDisk) return LOW_DISK_REASON;
     const copies = countPlaces(byNode.get(node.ID) ?? []);
@@ -89,7 +89,7 @@ function lastAllocations(view: ReadView, job: Job, group: TaskGroup): LastAlloca
   const evicted = last.filter((alloc) => alloc.Job.JobModifyIndex === job.JobModifyIndex && awaitsRoom(alloc));
   const isOnFullNode = ({ NodeID }: Allocation): boolean => {
     const node = view.get("nodes", NodeID);
-    return node !== undefined && isLow(node) && !isUnreachableNode(node);
+    return node !== undefined && isNearlyFull(node) && !isUnreachableNode(node);
   };
   return {
     byNode: Map.groupBy(last, ({ NodeID }) => NodeID),
@@ -116,8 +116,6 @@ function endIndex(alloc: Allocation): number {
   if (serverTerminal(alloc)) return alloc.AllocModifyIndex;
   return clientTerminal(alloc) ? alloc.ModifyIndex : Infinity;
 }
-
-const isLow = (node: Node): boolean => node.Attributes?.[DISK_ATTRIBUTES.low] !== undefined;
 
 /** An operator's `-force-reschedule` ends the wait. */
 const awaitsRoom = (alloc: Allocation): boolean =>

@@ -352,8 +352,8 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     name: "a nearly full node takes any work",
     needs: ["crowdDisk"],
     file: "packages/scheduler/src/placement/low-disk.ts",
-    before: "node.Attributes?.[DISK_ATTRIBUTES.low] !== undefined",
-    after: "node.Attributes?.[DISK_ATTRIBUTES.low] === null",
+    before: "if (!isNearlyFull(node)) return",
+    after: "if (!isNearlyFull(node) || index >= -1) return",
   },
   {
     name: "an old copy returns in the new version during a pause",

@@ -10,6 +10,9 @@ export const DISK_ATTRIBUTES = {
   keptPrefix: "unique.storage.kept.",
 } as const;
 
+export const isNearlyFull = (node: { readonly Attributes?: Readonly<Record<string, string>> | null }): boolean =>
+  node.Attributes?.[DISK_ATTRIBUTES.low] !== undefined;
+
 /** For how long a node keeps the sticky disk of a canary, of batch work, or of a copy that has no successor. */
 export const KEPT_DISK_DAYS = 7;
 

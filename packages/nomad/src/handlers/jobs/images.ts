@@ -11,6 +11,7 @@ import {
   ImagePullRequestSchema,
   type Job,
   hasNodeFeature,
+  isNearlyFull,
   LIKE_COMPOSE_LOG_VERSION,
   type Node,
   NodeEligibility,
@@ -68,9 +69,11 @@ const isEligible = ({ SchedulingEligibility }: Node): boolean => SchedulingEligi
 function nodesFor(view: ReadView, job: Job): Node[] {
   const [group] = job.TaskGroups;
   const closed = poolsClosedTo(view, job.Namespace);
-  const running = new Set<string>();
-  for (const allocation of view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID)))
-    if (allocation.TaskGroup === group?.Name && !terminalStatus(allocation)) running.add(allocation.NodeID);
+  const copies = view
+    .byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))
+    .filter(({ TaskGroup }) => TaskGroup === group?.Name);
+  const running = new Set(copies.filter((copy) => !terminalStatus(copy)).map(({ NodeID }) => NodeID));
+  const mayReturnTo = new Set(copies.filter((copy) => !copy.NextAllocation).map(({ NodeID }) => NodeID));
   const fits = (node: Node | undefined): node is Node =>
     node?.Status === NodeStatus.ready &&
     node.Drivers?.["docker"]?.Healthy === true &&
@@ -78,17 +81,20 @@ function nodesFor(view: ReadView, job: Job): Node[] {
     (!usesFeature(job, STORED_IMAGES_FEATURE) || hasNodeFeature(node, STORED_IMAGES_FEATURE)) &&
     (group?.Constraints ?? []).every((constraint) => constraintHolds(constraint, node, { region: job.Region }));
   const spare: Node[] = [];
+  const nearlyFull: Node[] = [];
   for (const node of view.scan("nodes")) {
     if (spare.length === SPARE_NODES_MAX) break;
-    if (!running.has(node.ID) && isEligible(node) && fits(node)) spare.push(node);
+    if (running.has(node.ID) || !isEligible(node) || !fits(node)) continue;
+    // Such a node takes only the copies that it has run, and a group whose volume it has, which no other node fits.
+    (isNearlyFull(node) && !mayReturnTo.has(node.ID) ? nearlyFull : spare).push(node);
   }
   const own = [...running]
     .sort()
     .map((id) => view.get("nodes", id))
     .filter(fits);
   const eligible = [...own.filter(isEligible).slice(0, RUNNING_NODES_MAX), ...spare];
-  // An ineligible node gets no new copy, so it must not stop a release. It can still tell what the image's name means.
-  return eligible.length > 0 ? eligible : own.slice(0, 1);
+  // A node that gets no new copy must not stop a release. It can still tell what the image's name means.
+  return eligible.length > 0 ? eligible : [...nearlyFull, ...own].slice(0, 1);
 }
 
 async function pullOn({ state, nodeAgents }: ServerContext, node: Node, pull: ImagePull): Promise<NodeImage> {

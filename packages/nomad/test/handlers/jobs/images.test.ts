@@ -56,6 +56,21 @@ test("an ineligible node with a copy is asked only if no other node can take the
   expect(statusesOf(await server.ask("PUT", "/v1/images/pull", { ...pull, Constraints }))).toEqual({ new: "present" });
 });
 
+test("a nearly full node is asked only if it may get a copy, or no other node can", async () => {
+  const server = await cluster();
+  const Attributes = { "steppe.features": NODE_FEATURES.join(), "unique.storage.low": "/var/lib/docker" };
+  await addWorker(server, uuid("f"), { Name: "full", Attributes, Drivers: DOCKER });
+  const asked = async (fields = {}) =>
+    Object.keys(statusesOf(await server.ask("PUT", "/v1/images/pull", { ...PULL, TaskGroup: "g", ...fields })));
+  expect(await asked()).toEqual(["new", "away", "old"]);
+  const Constraints = [{ LTarget: "${node.unique.name}", RTarget: "full", Operand: "=" }];
+  expect(await asked({ Constraints })).toEqual(["full"]);
+  const TaskGroups = [{ Name: "g", Tasks: [{ Name: "web", Driver: "docker", Config: { image: "app:0" } }] }];
+  await server.ask("PUT", "/v1/jobs", { Job: { ID: "shop", TaskGroups } });
+  server.place(server.state.get("jobs", "default\0shop"), uuid("1"), uuid("f"));
+  expect(await asked()).toContain("full");
+});
+
 test("no node is asked while a server would refuse a job with a digest", async () => {
   const response = await (await cluster(7)).ask("PUT", "/v1/images/pull", PULL);
   expect(Object.values(statusesOf(response))).toEqual(["outdated", "outdated", "outdated"]);
