@@ -208,12 +208,12 @@ class NodeAgent implements Client {
 
   async interruptTasks(): Promise<void> {
     if (!this.#parts) return;
-    const { watch, backups, allocations, queue, services } = this.#parts;
+    const { watch, backups, allocations, queue, services, registration } = this.#parts;
     await watch.stop();
     // A backup may have paused tasks.
     await backups.slots.stop();
     const reported = () => Promise.all([queue, services].map((sender) => sender.drain(DEREGISTRATION_WAIT_MS)));
-    await interruptAllocations(allocations.values(), { ...this.#options, reported });
+    await interruptAllocations(allocations.values(), { ...this.#options, registration, reported });
   }
 
   async stop(options: { leaveTasksRunning: boolean }): Promise<void> {

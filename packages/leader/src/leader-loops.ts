@@ -62,6 +62,7 @@ export class LeaderLoops {
   readonly heartbeats: Heartbeats;
   readonly deploymentWatcher: DeploymentWatcher;
   readonly drainer: Drainer;
+  readonly shutdowns: NodeShutdowns;
   readonly periodic: PeriodicDispatcher;
   readonly garbageCollector: GarbageCollector;
   readonly variableLocks: VariableLocks;
@@ -93,6 +94,7 @@ export class LeaderLoops {
     this.heartbeats = new Heartbeats(context, { failoverTTLMs, machines });
     this.deploymentWatcher = new DeploymentWatcher(context, this.#dryRuns, this.heartbeats);
     this.drainer = new Drainer(context, this.applier, turns);
+    this.shutdowns = new NodeShutdowns(context);
     this.periodic = new PeriodicDispatcher(context);
     this.garbageCollector = new GarbageCollector(context, options.garbage, options.history);
     this.variableLocks = new VariableLocks(context);
@@ -105,7 +107,7 @@ export class LeaderLoops {
       new MissedEvaluations(context, this.#dryRuns, missedSystemJobs),
       new DisconnectedNodes(context),
       new FailedEngines(context),
-      new NodeShutdowns(context),
+      this.shutdowns,
       new LostServices(context),
       new LostAddresses(context),
       new ClusterNetworkLoop(context),

@@ -10,7 +10,7 @@ import type {
   WorkloadIdentities,
 } from "@steppe/access";
 import type { sendLimitedRequest } from "@steppe/api";
-import type { AgentReport, Node, Problem } from "@steppe/structs";
+import type { AgentReport, LastCopy, Node, Problem } from "@steppe/structs";
 
 import type { ApiRequest, ApiResponse, Metrics, PipelineContext, RegionCalls } from "@steppe/pipeline";
 import type { BackupStorage } from "./backup.js";
@@ -60,6 +60,8 @@ export interface LeaderLoopControls {
    * private address has to accept the connection.
    */
   machineResponds(node: Node, address: "private" | "any" | { readonly port: number }): Promise<boolean>;
+  /** What a node whose machine shuts down should keep running for the moment. */
+  lastCopiesOn(nodeID: string): LastCopy[];
   /** Runs a write that may bring a node back, while no plan gives up the node's allocations. */
   returnNode<T>(nodeID: string, write: () => Promise<T>): Promise<T>;
   /** Resets the TTL of a variable's lock. */

@@ -24,5 +24,8 @@ test("the replacement of a last copy starts when its machine begins to shut down
   const script = scriptOf(14, { jobs: ["web"], servers: 1, seconds: 42 });
   const { violation, story } = await simulateProduct({ ...script, steps, hasSlowStops: true, logVersion: LOG_VERSION });
   expect(violation?.message).toBeUndefined();
-  expect(story.join("\n")).toMatch(/node (n\d) is silent\n.* (web\S+) \w+ on n\d starts.*\n.* \2 \w+ on \1 is stopped/);
+  // Other nodes can change their status while the old copy waits for the new one.
+  expect(story.join("\n")).toMatch(
+    /node (n\d) is silent\n.* (web\S+) \w+ on n\d starts.*\n(?:.* node (?!\1)n\d is \w+\n)*.* \2 \w+ on \1 is stopped/,
+  );
 });

@@ -52,6 +52,31 @@ const SERVICE = `job "slow" {
   }
 }`;
 
+const onNode = { image: IMAGE, deploy: { placement: { constraints: ["node.hostname == node-1"] } } };
+/** Its site still needs the database two seconds after its own signal. */
+const PROJECT = {
+  name: "shop",
+  services: {
+    db: {
+      ...onNode,
+      command: ["sh", "-c", "echo saved >/data/index.html; exec httpd -f -p 5432 -h /data"],
+      stop_signal: "SIGKILL",
+      volumes: ["data:/data"],
+    },
+    site: {
+      ...onNode,
+      command: [
+        "sh",
+        "-c",
+        "trap 'sleep 2; timeout 3 wget -qO- http://db:5432/ >/out/last-call 2>&1; exit 0' TERM; while sleep 0.2; do :; done",
+      ],
+      depends_on: ["db"],
+      volumes: ["out:/out"],
+    },
+  },
+  volumes: { data: {}, out: {} },
+};
+
 let cluster: ProductionCluster;
 afterAll(() => cluster?.destroy());
 
@@ -65,6 +90,8 @@ test("at a shutdown tasks get their signal and their time before the engines sto
   const notes = async (): Promise<string[]> =>
     (await node.type("cat /var/lib/steppe/alloc/*/*/local/notes || true")).split("\n").slice(0, -1);
   await until(async () => (await notes()).length === 2, "the slow tasks");
+  await cluster.desk.write("/root/shop/compose.yaml", JSON.stringify(PROJECT));
+  await cluster.desk.type("steppe job run shop/compose.yaml 2>&1");
   const timeout = "docker inspect -f '{{.Config.StopTimeout}}' $(docker ps -q --filter name=^docker-)";
   expect(await node.type(timeout)).toBe("30\n");
   const note = (name: string): string => `echo ${name} >>/root/order`;
@@ -94,6 +121,7 @@ test("at a shutdown tasks get their signal and their time before the engines sto
 
   const [first, ...engines] = (await node.type("cat /root/order")).trim().split("\n");
   expect([first, engines.sort()]).toEqual(["agent", ["docker", "podman"]]);
+  expect(await node.type("find /var/lib/steppe/host_volumes -name last-call -exec cat {} +")).toBe("saved\n");
   await until(() => node.type("docker ps --quiet --filter name=^t-"), "the work to run again");
   expect((await allocations()).map(({ ClientStatus }) => ClientStatus)).not.toContain("complete");
   await until(async () => (await notes()).filter((line) => line === "started").length === 4, "the slow tasks");

@@ -110,6 +110,7 @@ export function makeContext(options: ContextParts): MadeContext {
     duties: {
       heartbeat: (nodeID) => loops.heartbeats.beat(nodeID),
       machineResponds: (node, address) => loops.heartbeats.machineResponds(node, address),
+      lastCopiesOn: (nodeID) => loops.shutdowns.lastCopiesOn(nodeID),
       returnNode: (nodeID, write) => loops.applier.nodeReturns.run(nodeID, write),
       timeForLockMs: (namespace, path) => loops.variableLocks.timeForLockMs(namespace, path),
       renewLock: (namespace, path) => loops.variableLocks.renew(namespace, path),

@@ -12,6 +12,8 @@ import {
 } from "@steppe/shared";
 import {
   type AgentReport,
+  isShuttingDown,
+  type LastCopy,
   type Node,
   type NodeContactResponse,
   NodeEligibility,
@@ -37,6 +39,8 @@ const REQUEST_TIMEOUT_MS = 10_000;
 const DEFAULT_TTL_MS = 10_000;
 /** A new cluster gets its ID a moment after its first election. The node sends heartbeats this often until then. */
 const CLUSTER_ID_WAIT_MS = 500;
+/** The time between heartbeats while a shutdown waits for the replacement of a last copy. */
+const REPLACEMENT_POLL_MS = 250;
 /** The shortest time between two attempts to move to the first server in this node's order. */
 const REBALANCE_INTERVAL_MS = 60_000;
 /** How often an agent that has been refused as a clone tells the servers that it still runs. */
@@ -120,6 +124,8 @@ export class Registration {
   #duplicate = "";
   /** Set once the machine shuts down, and opened when the servers know that. */
   #shutdownKnown: PromiseWithResolvers<void> | undefined;
+  #lastCopies: ReadonlyMap<string, LastCopy> | undefined = new Map();
+  #unansweredSinceMs: number | undefined;
   #loop: Promise<void> | undefined;
 
   constructor(
@@ -180,6 +186,17 @@ export class Registration {
     return this.#onlyNamespace;
   }
 
+  /** For how long the agent has been trying to get a leader's response. 0 between two heartbeats that succeed. */
+  get unansweredMs(): number {
+    const nowMs = this.#clock.monotonicMs();
+    return nowMs - (this.#unansweredSinceMs ?? nowMs);
+  }
+
+  /** By allocation ID. Undefined while an announced shutdown has no response, and empty with an older leader. */
+  get lastCopies(): ReadonlyMap<string, LastCopy> | undefined {
+    return this.#lastCopies;
+  }
+
   get heartbeatTtlMs(): number {
     return this.#ttlMs;
   }
@@ -209,6 +226,7 @@ export class Registration {
   /** Tells the servers that the machine shuts down. After `waitMs` it resolves, and keeps trying. */
   async announceShutdown(waitMs: number): Promise<void> {
     const known = (this.#shutdownKnown = Promise.withResolvers<void>());
+    this.#lastCopies = undefined;
     this.renew();
     await pause(this.#clock, waitMs, this.#stop.signal, known.promise);
   }
@@ -234,6 +252,7 @@ export class Registration {
   async #contact(): Promise<number> {
     const silentMs = this.lastContactMs ?? 0;
     const [known, missedIndex] = [this.#registered, this.#missedIndex];
+    this.#unansweredSinceMs ??= this.#clock.monotonicMs();
     try {
       if (this.#registered) {
         const body = { Status: NodeStatus.ready, Report: this.#report?.(), ...this.#proof.renewalRequest() };
@@ -247,6 +266,7 @@ export class Registration {
       this.#ready.resolve();
       this.#rebalance();
       if (this.#awaitsClusterId) return Math.min(CLUSTER_ID_WAIT_MS, this.#ttlMs * 0.4);
+      if (this.#lastCopies?.values().some(({ AwaitsReplacement }) => AwaitsReplacement)) return REPLACEMENT_POLL_MS;
       // Two attempts fit into each TTL, and the jitter spreads out nodes that started together.
       const betweenMs = this.#intervalMs ?? this.#ttlMs * (0.4 + 0.1 * this.#random.next());
       // Count from the response, because saving the identity since then may have taken long.
@@ -287,7 +307,9 @@ export class Registration {
     const proof = { ...this.#proof.credentials(), ...this.#proof.renewalRequest() };
     const body = { Node: node, ...past, ...proof };
     const request = this.#requestTo("register", this.#noteAttempt);
-    await this.#accept(await this.#registrations.send<NodeContactResponse>(request, body));
+    const response = await this.#registrations.send<NodeContactResponse>(request, body);
+    if (isShuttingDown(node)) this.#lastCopies ??= new Map();
+    await this.#accept(response);
     // The servers do not have a change that was made during the request.
     this.#registered = renewals === this.#renewals;
     if (this.#registered) this.#shutdownKnown?.resolve();
@@ -327,6 +349,8 @@ export class Registration {
   async #accept(response: NodeContactResponse): Promise<void> {
     this.#pastOutagesMs = this.outageMs;
     this.#lastContactMs = this.#clock.monotonicMs();
+    this.#unansweredSinceMs = undefined;
+    this.#lastCopies &&= new Map(response.LastCopies?.map((copy) => [copy.ID, copy]));
     if (response.HeartbeatTTL > 0) this.#ttlMs = response.HeartbeatTTL / NS_PER_MS;
     this.#intervalMs = response.HeartbeatInterval ? response.HeartbeatInterval / NS_PER_MS : undefined;
     this.#heartbeatDueMs = this.#sentMs + (this.#intervalMs ?? this.#ttlMs / 2);

@@ -257,7 +257,7 @@ export class Drainer implements Reconciler {
 
 const keyOf = ({ Namespace, JobID }: Allocation): string => jobKey(Namespace, JobID);
 
-const keepsFailing = (alloc: Allocation): boolean =>
+export const keepsFailing = (alloc: Allocation): boolean =>
   availability(alloc) === "down" &&
   (restartsOf(alloc) >= FAILING_RESTARTS || alloc.DeploymentStatus?.Healthy === false);
 

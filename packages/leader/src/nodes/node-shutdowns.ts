@@ -1,28 +1,43 @@
-import { isKnownToServe, mayServeUntilReplaced, survivesDisconnect } from "@steppe/scheduler";
+import {
+  availability,
+  hasServedAtLastReport,
+  isKnownToServe,
+  mayServeUntilReplaced,
+  survivesDisconnect,
+} from "@steppe/scheduler";
 import { type Change, jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   AllocClientStatus,
+  dependenciesOf,
+  DependencyCondition,
   deploymentActive,
   EvalTrigger,
   findGroup,
   isShuttingDown,
   isUnreachableNode,
+  isUnresponsiveNode,
+  JobType,
+  type LastCopy,
   terminalStatus,
 } from "@steppe/structs";
 
 import { moveAllocations, NO_MOVE } from "../allocations/move-allocations.js";
 import { moveToOtherNodes } from "../allocations/move-to-other-nodes.js";
+import { hasDueEvaluation } from "../evaluations/due-evaluation.js";
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
+import { keepsFailing } from "./drainer.js";
 
 /**
- * Moves the last copies of a service away from a machine that shuts down. They would otherwise be replaced only when
- * the node is down, half a minute after they have stopped serving. A key is the ID of a node.
+ * Moves the last copies of a service away from a machine that shuts down. Its node agent learns from the responses to
+ * its heartbeats which of them to keep until their replacements serve. A key is the ID of a node.
  */
 export class NodeShutdowns implements Reconciler {
   readonly name = "node-shutdowns";
   readonly pace: Pace = {};
+  /** The nodes whose last copies have been marked for a move, as far as they have somewhere to go. */
+  readonly #planned = new Set<string>();
 
   constructor(private readonly context: LeaderContext) {}
 
@@ -30,17 +45,40 @@ export class NodeShutdowns implements Reconciler {
     for (const node of this.context.state.scan("nodes")) if (isShuttingDown(node)) queue.enqueue(node.ID);
   }
 
+  stop(): void {
+    this.#planned.clear();
+  }
+
   observe(changes: readonly Change[], queue: LoopQueue): void {
-    for (const change of changes)
-      if (change.table === "nodes" && isShuttingDown(change.after)) queue.enqueue(change.key);
+    for (const change of changes) {
+      if (change.table !== "nodes") continue;
+      if (isShuttingDown(change.after)) queue.enqueue(change.key);
+      else this.#planned.delete(change.key);
+    }
+  }
+
+  lastCopiesOn(nodeID: string): LastCopy[] {
+    const { state } = this.context;
+    const toMove = new Set(this.#planned.has(nodeID) ? [] : copiesToMove(state, nodeID).map(({ ID }) => ID));
+    const last = state
+      .byIndex("allocations", "byNode", nodeID)
+      .filter((alloc) => alloc.Job.Type === JobType.service && !terminalStatus(alloc) && hasServedAtLastReport(alloc))
+      .filter((alloc) => !isServed(state, keyOf(alloc), alloc.TaskGroup));
+    const replaced = last.filter((alloc) => toMove.has(alloc.ID) || isBeingReplaced(state, alloc));
+    const awaiting = new Set(withDependencies(state, replaced));
+    return last.map((alloc) => ({ ID: alloc.ID, AwaitsReplacement: awaiting.has(alloc) }));
   }
 
   async reconcile([nodeID = ""]: readonly string[], run: LoopRun): Promise<void> {
     const { state } = this.context;
     const node = state.get("nodes", nodeID);
-    if (!node || !isShuttingDown(node) || node.DrainStrategy) return;
-    if (!isUnreachableNode(node))
-      return await moveToOtherNodes(this.context, (view) => lastCopiesOn(view, nodeID), run.signal, START_FIRST);
+    if (!node || !isShuttingDown(node)) return;
+    if (!isUnreachableNode(node)) {
+      await moveToOtherNodes(this.context, (view) => copiesToMove(view, nodeID), run.signal, START_FIRST);
+      if (!run.signal.aborted && isShuttingDown(state.get("nodes", nodeID))) this.#planned.add(nodeID);
+      return;
+    }
+    if (node.DrainStrategy) return;
     // The returning node must be able to keep such a copy, if its replacement has not started by then.
     const marked = state.byIndex("allocations", "byNode", nodeID).filter(isLostInMove);
     if (marked.length > 0) await moveAllocations(this.context, marked, EvalTrigger.nodeUpdate, () => NO_MOVE);
@@ -56,27 +94,55 @@ function isLostInMove(alloc: Allocation): boolean {
   return StartFirst === true && Boolean(MoveTo) && mayReturn && !survivesDisconnect(alloc);
 }
 
-function lastCopiesOn(view: ReadView, nodeID: string): Allocation[] {
-  const movable = view.byIndex("allocations", "byNode", nodeID).filter(mayMove);
-  return [...Map.groupBy(movable, ({ Namespace, JobID }) => jobKey(Namespace, JobID))].flatMap(([key, allocs]) => {
-    // A deployment starts copies of its own.
-    if (view.byIndex("deployments", "byJob", key).some(deploymentActive)) return [];
-    const serving = view.byIndex("allocations", "byJob", key).filter((one) => isKnownToServe(view, one, Infinity));
-    const served = new Set(serving.map(({ TaskGroup }) => TaskGroup));
-    return withDependencies(
-      allocs.filter(({ TaskGroup }) => !served.has(TaskGroup)),
-      served,
-    );
+const keyOf = ({ Namespace, JobID }: Allocation): string => jobKey(Namespace, JobID);
+
+const copiesOfGroup = (view: ReadView, key: string, group: string): Allocation[] =>
+  view.byIndex("allocations", "byJob", key).filter(({ TaskGroup }) => TaskGroup === group);
+
+const isServed = (view: ReadView, key: string, group: string): boolean =>
+  view
+    .byIndex("allocations", "byJob", key)
+    .some((alloc) => alloc.TaskGroup === group && isKnownToServe(view, alloc, Infinity));
+
+function copiesToMove(view: ReadView, nodeID: string): Allocation[] {
+  // A drain and a deployment start copies of their own.
+  if (view.get("nodes", nodeID)?.DrainStrategy) return [];
+  const last = view
+    .byIndex("allocations", "byNode", nodeID)
+    .filter((alloc) => mayMove(alloc) && !isServed(view, keyOf(alloc), alloc.TaskGroup))
+    .filter((alloc) => !view.byIndex("deployments", "byJob", keyOf(alloc)).some(deploymentActive));
+  return withDependencies(view, last);
+}
+
+/** Whether a copy of the same group is being placed or started on a machine that stays, and may yet serve. */
+function isBeingReplaced(view: ReadView, alloc: Allocation): boolean {
+  if (!mayServeUntilReplaced(alloc)) return false;
+  if (alloc.DesiredTransition?.StartFirst && hasDueEvaluation(view, keyOf(alloc))) return true;
+  return copiesOfGroup(view, keyOf(alloc), alloc.TaskGroup).some((other) => {
+    const node = view.get("nodes", other.NodeID);
+    if (!node || isUnresponsiveNode(node) || terminalStatus(other) || keepsFailing(other)) return false;
+    const hasTurnedUnhealthy =
+      other.ClientStatus === AllocClientStatus.running &&
+      other.DeploymentStatus?.Healthy === true &&
+      availability(other) === "down";
+    return !hasTurnedUnhealthy;
   });
 }
 
 /** Leaves out each copy that needs a group which neither serves nor moves. Its replacement would only crash. */
-function withDependencies(allocs: Allocation[], served: ReadonlySet<string>): Allocation[] {
-  const available = served.union(new Set(allocs.map(({ TaskGroup }) => TaskGroup)));
-  const kept = allocs.filter(({ Job, TaskGroup }) =>
-    (findGroup(Job, TaskGroup)?.DependsOn ?? []).every(({ Group }) => !Group || available.has(Group)),
+function withDependencies(view: ReadView, allocs: Allocation[]): Allocation[] {
+  const isAvailable = (key: string, group: string): boolean =>
+    allocs.some((alloc) => alloc.TaskGroup === group && keyOf(alloc) === key) || isServed(view, key, group);
+  const kept = allocs.filter((alloc) =>
+    dependenciesOf(alloc.Job, alloc.TaskGroup).every(({ Namespace, Job: id, Group, Condition }) => {
+      const key = jobKey(Namespace, id);
+      const job = view.get("jobs", key);
+      if (Condition === DependencyCondition.complete || !job || job.Type.endsWith("batch")) return true;
+      const needed = job.TaskGroups.filter(({ Name, Count }) => Count > 0 && (!Group || Name === Group));
+      return needed.every(({ Name }) => isAvailable(key, Name));
+    }),
   );
-  return kept.length === allocs.length ? kept : withDependencies(kept, served);
+  return kept.length === allocs.length ? kept : withDependencies(view, kept);
 }
 
 /** Only `start_first` allows two copies at once. Callers of a fixed port expect it on this machine. */

@@ -173,6 +173,7 @@ export class TestServer {
           return 12_000;
         },
         machineResponds: () => Promise.resolve(false),
+        lastCopiesOn: () => [],
         returnNode: (_nodeID, write) => write(),
         collectGarbage: () => {
           this.collected++;

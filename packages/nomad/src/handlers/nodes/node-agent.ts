@@ -327,6 +327,7 @@ async function heartbeatResponse(
     ...(former.length > 0 && { FormerClusters: [...former] }),
     ...(duplicate !== undefined && { Duplicate: duplicate }),
     ...(state.get("clusterNetwork", NETWORK_KEYS.range) && { HasClusterNetwork: true }),
+    ...(isShuttingDown(node) && { LastCopies: duties.lastCopiesOn(node.ID) }),
   };
   const identity = wantsIdentity ? await newIdentity(context, node) : undefined;
   return { data: identity === undefined ? data : { ...data, SignedIdentity: identity }, index };

@@ -47,6 +47,7 @@ export class BeatingCluster {
     server.context.config.settings = cluster.#settings;
     server.context.duties.heartbeat = (nodeID) => cluster.loops.heartbeats.beat(nodeID);
     server.context.duties.machineResponds = (...args) => cluster.loops.heartbeats.machineResponds(...args);
+    server.context.duties.lastCopiesOn = (nodeID) => cluster.loops.shutdowns.lastCopiesOn(nodeID);
     server.context.duties.returnNode = (nodeID, write) => cluster.loops.applier.nodeReturns.run(nodeID, write);
     server.apply("metaSet", { key: LOG_VERSIONS_KEY, value: { self: logVersion } });
     cluster.elect();

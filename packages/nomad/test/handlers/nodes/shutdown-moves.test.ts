@@ -24,6 +24,12 @@ async function shutDown(group = {}, nodes = [A, B]) {
   return { original, replacement };
 }
 
+/** What the node learns from its next heartbeat: for each last copy, whether it should wait for a replacement. */
+async function waits(nodeID: string): Promise<boolean[]> {
+  const { text } = await cluster.asNode(nodeID, "PUT", "heartbeat", { Status: "ready" });
+  return (JSON.parse(text).LastCopies ?? []).map(({ AwaitsReplacement }) => AwaitsReplacement);
+}
+
 async function stayAway(nodeID: string): Promise<void> {
   cluster.cutOff(nodeID);
   await cluster.secondsUntil(nodeID, "down");
@@ -97,6 +103,7 @@ test.each([
   const { original, replacement } = await shutDown(group, nodes);
   expect(replacement).toBeUndefined();
   expect(cluster.server.state.get("allocations", original.ID).DesiredTransition?.Migrate).toBeFalsy();
+  expect(await waits(original.NodeID)).toEqual(nodes?.length === 3 ? [] : [false]);
 });
 
 test.each([
@@ -116,4 +123,43 @@ test.each([
   await cluster.addNode(A, NODE_FEATURES, { [SHUTDOWN_ATTRIBUTE]: "true" });
   await cluster.pass(1);
   expect(cluster.live("web")).toHaveLength(count);
+  expect(await waits(A)).toEqual(Array(3).fill(count === 6));
+});
+
+test("a copy stays with a database of another job", async () => {
+  cluster = await BeatingCluster.start({ nodes: [A] });
+  await cluster.run(jobOf("db"));
+  await cluster.run(jobOf("web", { Migrate }, { DependsOn: [{ Job: "db" }] }));
+  await cluster.addNode(B);
+  await cluster.addNode(A, NODE_FEATURES, { [SHUTDOWN_ATTRIBUTE]: "true" });
+  await cluster.pass(1);
+  expect([cluster.live("web").length, await waits(A)]).toEqual([1, [false, false]]);
+});
+
+test("the node keeps the copy from its announcement until the replacement serves, also with a new leader", async () => {
+  cluster = await BeatingCluster.start({ nodes: [A, B] });
+  const [{ ID, NodeID }] = await cluster.run(jobOf("web", { Migrate }));
+  expect(await waits(NodeID)).toEqual([]);
+  await cluster.addNode(NodeID, NODE_FEATURES, { [SHUTDOWN_ATTRIBUTE]: "true" });
+  for (let step = 0; step < 20; step++) {
+    expect(await waits(NodeID)).toEqual([true]);
+    await cluster.clock.pass(step * 5);
+  }
+  cluster.elect();
+  const replacement = cluster.live("web").find((alloc) => alloc.ID !== ID);
+  await cluster.report(replacement, "running", { TaskStates: { t: { State: "running", Health: "unknown" } } });
+  expect(await waits(NodeID)).toEqual([true]);
+  await cluster.report(replacement, "running", { TaskStates: { t: { State: "running", Health: "starting" } } });
+  expect(await waits(NodeID)).toEqual([]);
+});
+
+test.each([
+  ["keeps failing", (one) => cluster.report(one, "pending", { TaskStates: { t: { State: "pending", Restarts: 3 } } })],
+  ["has failed", (one) => cluster.report(one, "failed")],
+  ["shuts down too", (one) => cluster.addNode(one.NodeID, NODE_FEATURES, { [SHUTDOWN_ATTRIBUTE]: "true" })],
+])("the node does not wait for a replacement that %s", async (_, event) => {
+  const { original, replacement } = await shutDown();
+  await event(replacement);
+  await cluster.pass(1);
+  expect(await waits(original.NodeID)).toEqual([false]);
 });

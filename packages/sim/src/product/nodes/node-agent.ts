@@ -138,7 +138,12 @@ export class SimulatedNodeAgent {
     const announced = registration.announceShutdown(REPORT_MS);
     await this.#watch.stop();
     const reported = () => Promise.all([queue.drain(REPORT_MS), services.drain(REPORT_MS)]);
-    await interruptAllocations(this.allocations.values(), { reported, clock: this.#clock, logger: this.#logger });
+    await interruptAllocations(this.allocations.values(), {
+      registration,
+      reported,
+      clock: this.#clock,
+      logger: this.#logger,
+    });
     await Promise.all([announced, reported()]);
   }
 

@@ -58,6 +58,14 @@ export const NodeUpdateResponseSchema = struct("NodeUpdateResponse", {
   ...queryMeta,
 });
 
+/** An allocation that serves on a machine that shuts down, while no copy of its group serves on another one. */
+const LastCopySchema = struct("LastCopy", {
+  ID: str(),
+  /** A copy on another machine is about to serve. */
+  AwaitsReplacement: bool(),
+});
+export interface LastCopy extends Static<typeof LastCopySchema> {}
+
 export const NodeContactResponseSchema = struct("NodeContactResponse", {
   HeartbeatTTL: duration(),
   /** The time between heartbeats, if it is to be shorter than the TTL requires. */
@@ -88,6 +96,8 @@ export const NodeContactResponseSchema = struct("NodeContactResponse", {
   Duplicate: omit(str()),
   /** Some job has used the cluster network, so the node joins it. */
   HasClusterNetwork: omit(bool()),
+  /** Set while the node's machine shuts down. */
+  LastCopies: omit(list(LastCopySchema)),
 });
 /**
  * The response to a node agent's registration or heartbeat: the time until the next heartbeat (ns), and the servers'
