@@ -45,10 +45,36 @@ test("a hard link may lead to a symlink, to itself, and to a name with a colon",
   for (const name of ["second", "hard"]) expect(await readFile(path.join(target, name), "utf8")).toBe("c:file");
 });
 
-test("an archive may lack its end marker, but not a part of a header or of a file", async () => {
-  const upTo = (length: number) => unpacked([file("a"), file("b")], (bytes) => bytes.subarray(0, length));
-  expect(await readdir(await upTo(2048))).toEqual(["a", "b"]);
-  for (const length of [1100, 1536, 1537]) await expect(upTo(length)).rejects.toThrow("truncated");
+test("an archive that is cut anywhere before its end marker fails, also inside a whole gzip file", async () => {
+  const upTo = (length: number, compress = (bytes: Buffer) => bytes) =>
+    unpacked([file("a"), file("b")], (bytes) => compress(bytes.subarray(0, length)));
+  expect(await readdir(await upTo(2560))).toEqual(["a", "b"]);
+  for (const length of [512, 1024, 1100, 1536, 1537, 2048, 2559])
+    await expect(upTo(length)).rejects.toThrow("truncated");
+  await expect(upTo(1024, gzipSync)).rejects.toThrow("truncated");
+});
+
+const special = (name: string, type: "FIFO" | "CharacterDevice" | "Directory") => new WriteEntry({ path: name, type });
+
+test.each<[string, WriteEntry[], ((bytes: Buffer) => Buffer)?]>([
+  ["it is not a tar archive: check the source", [file("a")], () => Buffer.from("<html>Not found</html>")],
+  ["it is not a tar archive: check the source", [file("a")], () => Buffer.alloc(4096, "<html>")],
+  ["the archive has no entries", [file("a")], () => Buffer.alloc(1024)],
+  ["the archive is damaged after the entry a: ", [file("a"), file("b")], (bytes) => bytes.fill("c", 1024, 1025)],
+  ["the entry pipe is a named pipe that cannot be unpacked: pack", [special("pipe", "FIFO")]],
+  ["the entry null is a device that cannot be unpacked: pack", [special("null", "CharacterDevice")]],
+  ["the entry d/../a has `..` in its name", [file("d/../a")]],
+  ["the entry b has `..` in its name or its target", [file("a"), hardLink("b", "d/../a")]],
+  ["the entry b is a hard link to a, which is no earlier file", [hardLink("b", "a")]],
+  ["the entry b is a hard link to d, which is no earlier file", [special("d/", "Directory"), hardLink("b", "d")]],
+  ["the entry a/b conflicts with another entry", [file("a"), file("a/b")]],
+  ["the entry a conflicts with another entry", [file("a/b"), file("a")]],
+  ["the entry a conflicts with another entry", [link("a", "x"), file("a/b")]],
+  ["the entry a/b conflicts with another entry", [file("a"), link("a/b", "x")]],
+  ["has a name that is too long", [file("n".repeat(300))]],
+  ["has a name that is too long or too deep", [file(`${"d/".repeat(1100)}a`)]],
+])("an error says: %s", async (message, entries, change = undefined) => {
+  await expect(unpacked(entries, change)).rejects.toThrow(message);
 });
 
 test("two names that are not UTF-8 do not become one file", async () => {

@@ -10,6 +10,7 @@ import type { EntryData } from "tar";
 
 import { expandSparseFiles } from "./sparse-tar.js";
 import { createSymlinks, inspectTar, prepareEntry } from "./tar-contents.js";
+import { entryError } from "./tar-errors.js";
 
 /** The format of an archive: `tar`, `zip`, or a single compressed file. */
 export interface ArchiveKind {
@@ -105,10 +106,15 @@ async function unpackTar(file: string, directory: string, limits: UnpackLimits):
       found = await inspectTar(expanded);
     }
     if (found.escaping !== undefined) throw linuxErrors.escapesDirectory({ path: found.escaping });
-    if (found.skipped !== undefined) throw new Error(`the entry ${found.skipped} has a type that cannot be unpacked`);
+    if (found.unsupported) throw found.unsupported;
+    if (found.files === 0) throw new Error("the archive has no entries: check the source");
     assertFileCount(found.files, limits);
     const filter = (_: string, entry: EntryData): boolean => prepareEntry(entry, found);
-    await tar.extract({ file: found.file, cwd: directory, strict: true, preserveOwner: false, filter });
+    await tar
+      .extract({ file: found.file, cwd: directory, strict: true, preserveOwner: false, filter })
+      .catch((error: Error & { entry?: EntryData }) => {
+        throw error.entry ? entryError(error, error.entry) : error;
+      });
     await createSymlinks(directory, found.symlinks);
   } finally {
     await rm(expanded, { force: true });

@@ -3,9 +3,13 @@ import { mkdir, realpath, rm, symlink } from "node:fs/promises";
 import * as path from "node:path";
 
 import { isWithin, linuxErrors } from "@steppe/linux";
-import type { EntryData } from "tar";
+import type { EntryData, ParseEvent } from "tar";
+
+import { damagedHeader, entryError, notTar, truncated, unsupportedType } from "./tar-errors.js";
 
 const CHUNK_BYTES = 1024 * 1024;
+const BLOCK_BYTES = 512;
+const SPECIAL_TYPES = ["CharacterDevice", "BlockDevice", "FIFO"];
 const REPLACEMENT_CHARACTER = "\uFFFD";
 
 export interface TarContents {
@@ -14,8 +18,8 @@ export interface TarContents {
   hasSparseFiles: boolean;
   /** The first entry that leads out of the directory. */
   escaping?: string;
-  /** The first entry that the library would skip. */
-  skipped?: string;
+  /** About the first entry that the library would skip or refuse for its type. */
+  unsupported?: Error;
   /** The target of each symlink that no later entry replaces, by the symlink's path. */
   readonly symlinks: Map<string, string>;
 }
@@ -31,7 +35,7 @@ export async function inspectTar(file: string): Promise<TarContents> {
     // A volume header is the archive's label, and no file.
     if (type === "TapeVolumeHeader") continue;
     found.hasSparseFiles ||= type === "SparseFile";
-    if (ignore) found.skipped ??= entry;
+    if (ignore || SPECIAL_TYPES.includes(type)) found.unsupported ??= unsupportedType({ path: entry, type });
     found.files++;
     if (type !== "Link" && undecodable.has(entry))
       throw new Error(`two entries would get the name ${entry}, because their names are not UTF-8: rename them`);
@@ -48,20 +52,35 @@ export async function inspectTar(file: string): Promise<TarContents> {
   return found;
 }
 
-/** The library's own list leaves out the entries whose type it does not know, and accepts a truncated header. */
+/**
+ * The library's own list leaves out the entries whose type it does not know, and accepts an archive without its end
+ * marker. GNU tar, BusyBox, Python, Go, Git and npm all write that marker, and only it shows that no entry is missing.
+ */
 async function* entriesOf(file: string): AsyncGenerator<EntryData> {
   const { Parser } = await import("tar");
-  const parser = new Parser();
-  const input = createReadStream(file, { highWaterMark: CHUNK_BYTES });
-  for await (const chunk of input) {
+  const onwarn = (code: string, message: string): void => {
+    if (code === "TAR_ENTRY_INVALID") throw new Error(message);
+  };
+  const parser = new Parser({ onwarn });
+  let previous: string | undefined;
+  const next = (): ParseEvent | undefined => {
+    try {
+      return parser.next();
+    } catch (error) {
+      const isFirstBlock = parser.offset <= BLOCK_BYTES && (error as NodeJS.ErrnoException).code === "TAR_BAD_ARCHIVE";
+      throw isFirstBlock ? notTar(error) : damagedHeader(previous, error);
+    }
+  };
+  for await (const chunk of createReadStream(file, { highWaterMark: CHUNK_BYTES })) {
     parser.push(chunk as Buffer);
-    for (let event = parser.next(); event; event = parser.next()) {
+    for (let event = next(); event; event = next()) {
       if (event.type === "end") return;
-      if (event.type === "entry") yield event.entry;
+      if (event.type !== "entry") continue;
+      previous = event.entry.path;
+      yield event.entry;
     }
   }
-  // Some programs write no end marker, so an archive may end after any whole entry.
-  if (parser.position > 0 && parser.position < input.bytesRead) throw new Error("the archive is truncated");
+  throw parser.offset === 0 ? notTar() : truncated();
 }
 
 /** Returns whether the library is to extract the entry. */
@@ -84,13 +103,18 @@ export async function createSymlinks(directory: string, symlinks: ReadonlyMap<st
   const root = await realpath(directory);
   for (const name of symlinks.keys()) {
     for (let parent = path.dirname(name); parent !== "."; parent = path.dirname(parent))
-      if (symlinks.has(parent)) throw new Error(`the entry ${name} is below the symbolic link ${parent}`);
+      if (symlinks.has(parent))
+        throw new Error(`the entry ${name} is below the symbolic link ${parent}: pack it under its real name`);
   }
   for (const [name, target] of symlinks) {
     const file = path.join(root, name);
-    await mkdir(path.dirname(file), { recursive: true });
-    await rm(file, { force: true });
-    await symlink(target, file);
+    try {
+      await mkdir(path.dirname(file), { recursive: true });
+      await rm(file, { force: true });
+      await symlink(target, file);
+    } catch (error) {
+      throw entryError(error, { path: name, type: "SymbolicLink" });
+    }
   }
   // After another symlink, `..` can lead further up than the text suggests.
   for (const [name, target] of symlinks) {
