@@ -46,9 +46,15 @@ export async function isolationScript(isolated: IsolatedTask): Promise<(group: C
   const { task, programs, privatePid, privateIpc } = isolated;
   const root = task.directories.task;
   const devices = [...DEVICES, ...gpuDevices(task)];
-  const mounts = await createMountPoints(isolated);
+  const hostMounts = (await readMountTable()).map(({ point }) => point);
+  const mounts = await createMountPoints(isolated, hostMounts);
   const own = [task.directories.secrets, path.join(root, "private")];
-  const unused = await unusedHostMounts([...own, task.stateDirectory, ...Object.values(programs), ...HOST_NEEDS]);
+  const unused = await unusedHostMounts(hostMounts, [
+    ...own,
+    task.stateDirectory,
+    ...Object.values(programs),
+    ...HOST_NEEDS,
+  ]);
   const kernelSettings = KERNEL_SETTINGS.filter((name) => existsSync(name)).map((name) => path.join(root, name));
   const table = quoted(path.join(task.stateDirectory, "mounts"));
   const rows = (group: Cgroup): string[] => [
@@ -89,9 +95,8 @@ export async function isolationScript(isolated: IsolatedTask): Promise<(group: C
  * The host's mount points that lead to none of these paths. A new namespace has a copy of every mount, which would keep
  * a disk busy after the host has unmounted it. Mounts below a listed one are left out, since they are detached with it.
  */
-async function unusedHostMounts(needed: readonly string[]): Promise<string[]> {
+async function unusedHostMounts(points: readonly string[], needed: readonly string[]): Promise<string[]> {
   const kept = [...needed, ...(await Promise.all(needed.map((file) => realpath(file).catch(() => file))))];
-  const points = (await readMountTable()).map(({ point }) => point);
   const unused = points.filter((point) => point !== "/" && !kept.some((file) => isWithin(point, file)));
   const all = new Set(unused);
   const isBelowUnused = (point: string): boolean =>
@@ -111,7 +116,10 @@ const UNMOUNT_LIST_LENGTH_MAX = 64 * 1024;
  * Creates the mount points and returns the mounts. The root directory is not writable by the task, which could
  * otherwise replace mount points with symlinks.
  */
-async function createMountPoints({ task, user: { uid, gid }, hostPaths }: IsolatedTask): Promise<Mount[]> {
+async function createMountPoints(
+  { task, user: { uid, gid }, hostPaths }: IsolatedTask,
+  hostMounts: readonly string[],
+): Promise<Mount[]> {
   const { task: root, secrets, shared } = task.directories;
   await chmod(root, 0o755);
   await chown(secrets, uid, gid);
@@ -122,7 +130,13 @@ async function createMountPoints({ task, user: { uid, gid }, hostPaths }: Isolat
     if (found?.isSymbolicLink()) await symlink(await readlink(host), path.join(root, inside)).catch(ignoreExisting);
     else if (found?.isDirectory()) {
       const to = await mountPoint(root, inside);
-      mounts.push({ from: host, to, readOnly: true, overlay: await lacksMountPoint(task, host, inside) });
+      for (const below of ["", ...(await mountsBelow(host, task, hostMounts))]) {
+        const from = path.join(host, below);
+        // `chroot_env` may name such a mount itself.
+        if (below !== "" && hostPaths[from] === path.join(inside, below)) continue;
+        const overlay = await lacksMountPoint(task, from, path.join(inside, below));
+        mounts.push({ from, to: path.join(to, below), readOnly: true, overlay });
+      }
     } else if (found) mounts.push({ from: host, to: await fileMountPoint(root, inside), readOnly: true });
   }
   for (const name of ["/proc", "/dev", "/sys"]) await mountPoint(root, name);
@@ -139,6 +153,22 @@ async function createMountPoints({ task, user: { uid, gid }, hostPaths }: Isolat
   const hosts = await processHostsFile(task);
   if (hosts !== undefined) mounts.push({ from: hosts, to: await etcMountPoint(root, "hosts"), readOnly: true });
   return mounts;
+}
+
+/**
+ * The host's mount points below a directory, relative to it, with parents first. Each gets a bind mount of its own,
+ * because `rbind` would leave them writable. Below the agent's directories they are the secrets of other tasks.
+ */
+async function mountsBelow(host: string, task: TaskConfig, hostMounts: readonly string[]): Promise<string[]> {
+  const directory = await realpath(host);
+  const points = new Set(hostMounts.filter((point) => point !== directory && isWithin(directory, point)));
+  if (points.size === 0) return [];
+  for (const own of [task.directories.task, task.stateDirectory])
+    if (isWithin(directory, await realpath(own).catch(() => own))) return [];
+  const visible: string[] = [];
+  // The table also has the mounts that a later one covers.
+  for (const point of points) if ((await realpath(point).catch(() => undefined)) === point) visible.push(point);
+  return visible.sort().map((point) => path.relative(directory, point));
 }
 
 /** Whether a volume is to be mounted below a read-only directory of the host, at a path that the host does not have. */
