@@ -5,6 +5,7 @@ import { buffer } from "node:stream/consumers";
 import { createGunzip } from "node:zlib";
 
 import { errorMessage, SteppeError } from "@steppe/shared";
+import { checkSnapshotIsWhole } from "@steppe/state";
 
 import { type ArchiveMetadata, METADATA, STATE, SUMS } from "./archive.js";
 import { archiveErrors } from "./errors.js";
@@ -86,12 +87,12 @@ function isDamage(error: unknown): boolean {
   return String((error as NodeJS.ErrnoException).code).startsWith("Z_");
 }
 
-/** Reads an uncompressed archive to its end. Throws `archiveInvalid` if a file is missing or has a wrong checksum. */
+/**
+ * Reads an uncompressed archive to its end. Throws `archiveInvalid` if a file is missing or has a wrong checksum, and
+ * `snapshotInvalid` if the state was not whole when its checksum was computed.
+ */
 export async function verifyArchive(tar: AsyncIterable<Buffer>): Promise<void> {
-  const summarize = async (state: AsyncIterable<Buffer>): Promise<void> => {
-    for await (const _ of state);
-  };
-  await readVerified(tar, { stateBytesMax: Infinity, summarize });
+  await readVerified(tar, { stateBytesMax: Infinity, summarize: checkSnapshotIsWhole });
 }
 
 async function receive<Summary>(

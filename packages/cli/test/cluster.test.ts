@@ -1,4 +1,5 @@
-import { createHash } from "node:crypto";
+import { execFileSync } from "node:child_process";
+import { createHash, generateKeyPairSync } from "node:crypto";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import type { RequestListener } from "node:http";
 import { tmpdir } from "node:os";
@@ -78,12 +79,16 @@ test("a snapshot that breaks off leaves the file that was there", async () => {
 });
 
 const METADATA = JSON.stringify({ Index: 7, Configuration: { Servers: [] } });
-const STATE = Buffer.from(Array.from({ length: 300_000 }, (_, index) => (index * index * 7919) >> 5));
+const ROWS = Array.from({ length: 30_000 }, (_, index) => `{"ID":${index * index * 7919}}\n`);
+/** Its table is one of a later release. */
+const stateOf = (rows: string[], end = `#end ${ROWS.length}\n`): Buffer =>
+  Buffer.from(`{"format":"steppe-state","version":1}\n#later\n${rows.join("")}${end}`);
+const STATE = stateOf(ROWS);
 const sumOf = (bytes: string | Buffer): string => createHash("sha256").update(bytes).digest("hex");
 
-function snapshotTar(changes = {}): Buffer {
-  const SHA256SUMS = `${sumOf(METADATA)}  metadata.json\n${sumOf(STATE)}  state.bin\n`;
-  const files = Object.entries({ "metadata.json": METADATA, "state.bin": STATE, SHA256SUMS, ...changes });
+function snapshotTar(changes = {}, state = STATE): Buffer {
+  const SHA256SUMS = `${sumOf(METADATA)}  metadata.json\n${sumOf(state)}  state.bin\n`;
+  const files = Object.entries({ "metadata.json": METADATA, "state.bin": state, SHA256SUMS, ...changes });
   const entries = files.flatMap(([path, content]) => (content ? new WriteEntry({ path }, content) : []));
   return Buffer.concat([...createSync({}, entries)]);
 }
@@ -93,6 +98,10 @@ test.each([
   ["that was cut before it was compressed", () => gzipSync(snapshotTar().subarray(0, 2000))],
   ["without its state", () => gzipSync(snapshotTar({ "state.bin": undefined }))],
   ["with another state than its checksum's", () => gzipSync(snapshotTar({ "state.bin": STATE.subarray(1) }))],
+  ["with a wrong checksum for a whole state", () => gzipSync(snapshotTar({ "state.bin": stateOf(ROWS.toReversed()) }))],
+  ["whose state was cut in a row before its checksum", () => gzipSync(snapshotTar({}, STATE.subarray(0, -20)))],
+  ["whose state was cut after a row before its checksum", () => gzipSync(snapshotTar({}, stateOf(ROWS, "")))],
+  ["whose state lost a row before its checksum", () => gzipSync(snapshotTar({}, stateOf(ROWS.slice(1))))],
 ])("a snapshot %s is not shown as if it were whole", async (_, damaged) => {
   const path = join(directory, "state.snap");
   const inspect = () => call(["operator", "snapshot", "inspect", path], 160);
@@ -100,4 +109,14 @@ test.each([
   expect(await inspect()).toMatchObject({ code: 0, err: "" });
   writeFileSync(path, damaged());
   expect(await inspect()).toMatchObject({ code: 1, err: expect.stringContaining("the snapshot is damaged") });
+});
+
+test("with -key a snapshot in a pipe is refused before it is opened, which would wait for a writer", async () => {
+  const [pipe, key] = [join(directory, "pipe"), join(directory, "recovery.key")];
+  execFileSync("mkfifo", [pipe]);
+  writeFileSync(key, generateKeyPairSync("x25519").privateKey.export({ type: "pkcs8", format: "pem" }));
+  expect(await call(["operator", "snapshot", "inspect", "-key", key, pipe], 400)).toMatchObject({
+    code: 1,
+    err: expect.stringContaining("save it in a regular file first"),
+  });
 });

@@ -72,7 +72,13 @@ export {
 export { SNAPSHOT_CHUNK_BYTES } from "./persistence/snapshot.js";
 export { type AppliedEntry, StateStore } from "./store/state-store.js";
 export { type IndexOf, type RowOf, type TableName, tableNames, tables } from "./schema/tables.js";
-export { checkRows, type SnapshotIndexes, type SnapshotRow, snapshotRows } from "./persistence/replacement.js";
+export {
+  checkRows,
+  checkSnapshotIsWhole,
+  type SnapshotIndexes,
+  type SnapshotRow,
+  snapshotRows,
+} from "./persistence/replacement.js";
 export { formatTimestamp } from "./timestamp.js";
 export { tracked } from "./store/tracked-view.js";
 export type { Change } from "./transaction.js";

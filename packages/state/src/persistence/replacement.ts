@@ -153,6 +153,13 @@ export async function snapshotRows(
   return asInputError(() => parser.finish());
 }
 
+/** Checks that a snapshot has all its rows and its end, without parsing the rows. Rejects as `snapshotRows` does. */
+export async function checkSnapshotIsWhole(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  const parser = new SnapshotParser();
+  for await (const chunk of chunks) asInputError(() => parser.add(chunk));
+  asInputError(() => parser.finish());
+}
+
 /** A fault in an uploaded file is the client's error, not a broken invariant of this server. */
 function asInputError<T>(read: () => T): T {
   try {

@@ -94,7 +94,8 @@ export class SnapshotParser {
   private count = 0;
   private ended = false;
 
-  constructor(private readonly onRow: (table: TableName, text: string) => void) {}
+  /** Without `onRow` it only counts the rows, and accepts the tables of later releases. */
+  constructor(private readonly onRow?: (table: TableName, text: string) => void) {}
 
   /** Takes the next chunk. */
   add(chunk: Uint8Array): void {
@@ -140,11 +141,14 @@ export class SnapshotParser {
       assert(Number(text.slice(5)) === this.count, "The snapshot lacks rows.");
       this.ended = true;
     } else if (text.startsWith("#")) {
-      assert(Object.hasOwn(tables, text.slice(1)), `The snapshot has an unknown table ${text.slice(1)}.`);
+      assert(
+        !this.onRow || Object.hasOwn(tables, text.slice(1)),
+        `The snapshot has an unknown table ${text.slice(1)}.`,
+      );
       this.table = text.slice(1) as TableName;
     } else {
       assert(this.table, "The snapshot has a row outside of any table.");
-      this.onRow(this.table, text);
+      this.onRow?.(this.table, text);
       this.count++;
     }
   }
