@@ -8,7 +8,7 @@ import { type Clock, inBackground, pause } from "@steppe/shared";
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 import { AWAITING_ATTACH, FAILED_ATTACHED_START } from "@steppe/structs";
 
-import { type ContainerStreams, openStreams } from "../container/container-exec.js";
+import { type ContainerStreams, openStreams } from "../container/container-streams.js";
 import type { Attach, ExecProcess, TaskConfig, TaskHandle } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { type Engine, engineStatus, isPodman } from "../engine/engine.js";
@@ -90,7 +90,9 @@ async function attach(engine: Engine, id: string, tty: boolean): Promise<Attache
   // Podman ends that request at once if it logs no events.
   const mayEndEarly = isPodman(await engine.version());
   const path = `/containers/${id}/attach?stream=1&stdin=1&stdout=1&stderr=1`;
-  const streams = await openStreams(engine, { path }, tty);
+  const isRunning = async (timeoutMs: number): Promise<boolean> =>
+    (await engine.json<{ State: { Running: boolean } }>({ path: `/containers/${id}/json`, timeoutMs })).State.Running;
+  const streams = await openStreams(engine, { path }, { tty, isRunning });
   const stop = new AbortController();
   const filters = encodeURIComponent(JSON.stringify({ container: [id], event: ["import"] }));
   const engineLost = new Promise<void>((resolve) => {
