@@ -54,6 +54,10 @@ const isRunning = ({ ClientStatus }: AllocListStub): boolean => ClientStatus ===
 const hasUnknownOutcome = (run: AllocListStub): boolean =>
   eventsOf(run).some(({ Type }) => Type === UNKNOWN_OUTCOME_EVENT);
 
+/** An awaited run is lost only when the team removes its machine. Any other is lost while it may still run. */
+const hasLostRun = ({ mustComplete }: OneShot, { allocations }: LastRun): boolean =>
+  !mustComplete && allocations.some((run) => run.ClientStatus === "lost" && !run.NextAllocation);
+
 export function lastRunOf(situation: Situation, { job: wanted }: OneShot): LastRun {
   const { versions, allocations: all } = situation.job(wanted.ID);
   const [job] = versions;
@@ -148,19 +152,24 @@ function followAbsence(situation: Situation, service: string, ID: string): Step 
 }
 
 /** A run that may have finished is repeated only if the file changes it, or if the user stops or purges its job. */
-function isUnknown({ job: wanted }: OneShot, last: LastRun): boolean {
+function isUnknown(oneShot: OneShot, last: LastRun): boolean {
+  const { job: wanted } = oneShot;
   if (last.stopped) return last.stopped === "unknown";
   if (last.status !== "due" || last.job?.Stop || last.job?.Meta?.[REVISION_META] !== wanted.Meta[REVISION_META])
     return false;
-  return last.allocations.some(hasUnknownOutcome);
+  return last.allocations.some(hasUnknownOutcome) || hasLostRun(oneShot, last);
 }
 
-function endAtUnknown(situation: Situation, { service, job }: OneShot, { stopped }: LastRun): Step {
+function endAtUnknown(situation: Situation, oneShot: OneShot, last: LastRun): Step {
+  const { service, job } = oneShot;
   const advice =
     "Check what it has done. If it has finished, add `-allow unknown-outcome` to the same command. " +
     `To repeat it, run ${situation.command("stop -purge", job.ID)}, and then the same command. ` +
     "A changed service runs too, and `steppe compose up --no-deps SERVICE` releases another one without it";
-  const cause = stopped ? "it ran during a restore of the state" : "it ended while no agent ran";
+  const absence = hasLostRun(oneShot, last)
+    ? "its node was lost while it ran, and it may still run there"
+    : "it ended while no agent ran";
+  const cause = last.stopped ? "it ran during a restore of the state" : absence;
   return situation.end(1, `The outcome of ${service} is unknown, because ${cause}. ${advice}`);
 }
 

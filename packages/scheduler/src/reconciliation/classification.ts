@@ -4,6 +4,7 @@ import {
   type Allocation,
   type Deployment,
   disconnectPolicy,
+  isComposeRun,
   isExclusiveRun,
   isUnreachableNode,
   isUnresponsiveNode,
@@ -161,11 +162,11 @@ export function* classifyAllocations(
 const isOneOff = ({ Type, Meta }: Job): boolean => Type === JobType.batch && Meta?.[ONE_OFF_META] !== undefined;
 
 /**
- * Whether only a new version of its job repeats a lost run. An exclusive run may have done its work. A one-off command
- * starts only for its attached caller, so a replacement would fail without a start and hide the reason.
+ * Whether only a new version of its job repeats a lost run. A Compose service that runs once may have done its work, or
+ * still do it. A one-off command starts only for its attached caller, so a replacement would fail and hide the reason.
  */
 const staysLost = (alloc: Allocation, job: Job): boolean =>
-  (isExclusiveRun(alloc) || isOneOff(job)) && isOfVersion(alloc, job) && !alloc.NextAllocation;
+  (isComposeRun(job) || isOneOff(job)) && isOfVersion(alloc, job) && !alloc.NextAllocation;
 
 /** Whether a returning node has kept this lost allocation, and has yet to report what has become of it. */
 const awaitsReport = (alloc: Allocation): boolean =>

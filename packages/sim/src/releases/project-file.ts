@@ -22,6 +22,8 @@ export interface Service {
   readonly hasDomain?: boolean;
   readonly bug?: Bug;
   readonly failureAction?: "pause";
+  /** A migration that has `restart: "no"`, and that no service waits for. */
+  readonly isUnawaited?: boolean;
 }
 
 export interface ProjectFile {
@@ -114,8 +116,9 @@ function composeService(service: Service, all: readonly Service[]): object {
     all.find((each) => each.role === "db"),
     "every file has a database",
   ).name;
+  const isAwaited = all.some((each) => each.role === "migrate" && !each.isUnawaited);
   const awaited =
-    role === "migrate"
+    role === "migrate" || !isAwaited
       ? { [db]: { condition: "service_healthy" } }
       : { migrate: { condition: "service_completed_successfully" } };
   return {
@@ -123,6 +126,7 @@ function composeService(service: Service, all: readonly Service[]): object {
     ...(role !== "db" && role !== "added" && { depends_on: awaited }),
     ...(role !== "migrate" && role !== "worker" && { healthcheck: CHECK }),
     ...(role !== "migrate" && { deploy: { replicas: role === "web" ? 2 : 1, update_config: update } }),
+    ...(service.isUnawaited && { restart: "no" }),
     ...(volume && { volumes: [`${volume}:${role === "db" ? "/var/lib/postgresql/data" : "/uploads"}`] }),
     ...(hasDomain && { "x-https": `${DOMAIN}:8000` }),
     mem_limit: bug === "no-room" ? "100g" : "64m",
