@@ -72,12 +72,30 @@ describe("after a restore of the state", () => {
       expect(migrated(team)).toEqual(["1", "2", "3"]);
     }));
 
+  test("nor is one whose job the snapshot lacks, also after a second restore", () =>
+    withTeam(async (team) => {
+      await release(team, { services: FIRST.services.filter(({ role }) => role !== "migrate") });
+      const restore = await saveState(team);
+      for (const file of [FIRST, SECOND]) await release(team, file);
+      await restore();
+      await restore();
+      expect(await team.site.request("GET", "/v1/job/shop-migrate/summary")).toMatchObject({ JobID: "shop-migrate" });
+      for (const file of [FIRST, SECOND, SECOND]) expect(await release(team, file)).toBe(0);
+      expect(migrated(team)).toEqual(["1", "2"]);
+      expect(await release(team, CHANGES.application(SECOND, 0))).toBe(0);
+      expect(migrated(team)).toEqual(["1", "2", "3"]);
+    }));
+
   test("nor are several, if the team repeats their releases one by one", () =>
     withTeam(async (team) => {
       const third = CHANGES.application(SECOND, 0);
       await release(team, FIRST);
       const restore = await saveState(team);
       for (const file of [SECOND, third]) await release(team, file);
+      // The real command sets this tag. With it, the collector keeps the allocations of the older runs too.
+      await team.site.request("PUT", "/v1/job/shop-migrate/versions/compose/tag", { Version: 2 });
+      await team.site.request("PUT", "/v1/system/gc");
+      await team.site.sleep(10_000);
       await restore();
       for (const file of [SECOND, SECOND, third, third]) expect(await release(team, file)).toBe(0);
       expect(migrated(team)).toEqual(["1", "2", "3"]);
