@@ -1,6 +1,6 @@
 // What the manual promises of every release. It is checked on what the machines run, and on the file.
 import { instancesOf } from "@steppe/leader";
-import { jobKey } from "@steppe/state";
+import { jobKey, versionsOf } from "@steppe/state";
 
 import type { Application } from "../product/nodes/application.js";
 import { DOMAIN, PROJECT, type ProjectFile, SCHEDULE, type Service } from "./project-file.js";
@@ -8,6 +8,10 @@ import type { Site } from "./site.js";
 
 const isLongRunning = ({ role }: Service): boolean => role !== "migrate";
 const isSound = (each: Application): boolean => each.isServing && !each.env["BUG"];
+const servesUntilCrash = (each: Application): boolean => each.isServing && each.env["BUG"] === "late-crash";
+
+/** The requests return to the old copies when the servers have learnt of a crash. */
+const CRASH_REPORT_MS = 1000;
 
 export class ReleasePromises {
   /** The last file that the command has accepted. */
@@ -21,13 +25,17 @@ export class ReleasePromises {
   #hasDomainBeenServed = false;
   /** Set while the loss of a machine may have taken the domain's copies. */
   isMachineAway = false;
+  /** Set while nodes may find no leader to report a crash to. */
+  isLeaderAway = false;
   isRollingBack = false;
   /** The schedule's last launch. */
   launch: Application | undefined;
   /** The versions of the web service whose new copies fail their checks. */
   readonly #brokenWeb = new Set<string | undefined>();
-  /** The allocations that crash just after they are healthy. */
-  readonly #crashingLate = new Set<string>();
+  /** By allocation: the last start of a copy that crashes just after it is healthy. */
+  readonly #crashingLate = new Map<string, Application>();
+  /** The versions that were whole releases, and healthy. */
+  readonly #healthyReleases = new Set<number>();
   readonly #awaitedLaunches = new Map<string, (application: Application) => void>();
 
   constructor(private readonly siteOf: () => Site) {}
@@ -57,7 +65,7 @@ export class ReleasePromises {
     if (bug === "no-image") throw Object.assign(new Error("Failed to pull"), { recoverable: true });
     story.tell(`    ${group} starts on ${nodeName} (version ${release}${bug && `, ${bug}`})`);
     if (env["ROLE"] === "web" && this.#brokenWeb.has(release)) application.isSick = true;
-    if (bug === "late-crash") this.#crashingLate.add(application.allocationId);
+    if (bug === "late-crash") this.#crashingLate.set(application.allocationId, application);
     if (group === "report") this.launch = application;
     const twin = env["ROLE"] === "migrate" ? processes.find((other) => other.group === group) : undefined;
     if (twin) story.broken("a migration or a launch never runs twice at once", `${group} runs on ${twin.nodeName} too`);
@@ -82,8 +90,24 @@ export class ReleasePromises {
     this.#volumes.set(volume, { version: Number(release), node: nodeName });
   }
 
-  /** A renamed service that has never served may give way to its old name again. */
   onCommit(): void {
+    this.#checkServices();
+    this.#checkKeptReleases();
+  }
+
+  #checkKeptReleases(): void {
+    const { view, story } = this.siteOf();
+    const versions = versionsOf(view, jobKey("default", PROJECT));
+    for (const { Version, Stable, ComposeRelease: release } of versions)
+      if (Stable && release && !release.IsPartial) this.#healthyReleases.add(Version);
+      else this.#healthyReleases.delete(Version);
+    for (const number of [...this.#healthyReleases].sort((a, b) => a - b).slice(-2))
+      if (!versions.some(({ Version }) => Version === number))
+        story.broken("the last two healthy releases are kept", `version ${number} is deleted`);
+  }
+
+  /** A renamed service that has never served may give way to its old name again. */
+  #checkServices(): void {
     const { view, story } = this.siteOf();
     const groups = view.get("jobs", jobKey("default", PROJECT))?.TaskGroups ?? [];
     const isNamed = (name: string): boolean => this.#file.services.some((each) => each.name === name);
@@ -124,13 +148,15 @@ export class ReleasePromises {
   }
 
   get isDomainServed(): boolean {
-    const { view, processes } = this.siteOf();
+    const { view, processes, world } = this.siteOf();
     const routed = instancesOf(view, DOMAIN, "default").map(({ AllocID }) => AllocID);
-    // The requests return to the old copies when the servers learn of the crash.
-    const isTried = routed.some((id) => this.#crashingLate.has(id));
-    return processes.some(
-      (each) => isSound(each) && (isTried ? each.env["ROLE"] === "web" : routed.includes(each.allocationId)),
-    );
+    if (processes.some((each) => routed.includes(each.allocationId) && (isSound(each) || servesUntilCrash(each))))
+      return true;
+    const hasJustCrashed = (id: string): boolean => {
+      const copy = this.#crashingLate.get(id);
+      return copy !== undefined && (this.isLeaderAway || world.nowMs - (copy.endedMs ?? -Infinity) <= CRASH_REPORT_MS);
+    };
+    return routed.some(hasJustCrashed) && processes.some((each) => isSound(each) && each.env["ROLE"] === "web");
   }
 
   /** The file's services that serve now. */

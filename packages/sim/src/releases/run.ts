@@ -330,7 +330,11 @@ class Team {
     if (!leader) return;
     this.site.story.tell(`the leader ${leader.name} is killed`);
     leader.crash("killed");
-    this.site.world.after(LEADER_DOWN_MS, () => leader.start());
+    this.#promises.isLeaderAway = true;
+    this.site.world.after(LEADER_DOWN_MS, () => {
+      this.#promises.isLeaderAway = false;
+      leader.start();
+    });
   }
 
   #hasVolumes(count: number): boolean {
