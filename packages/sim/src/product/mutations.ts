@@ -108,8 +108,8 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     name: "a new version skips its dependencies",
     needs: ["api"],
     file: `${RECONCILIATION}/dependencies.ts`,
-    before: "own).some((version) => !needsReplacement(version, job, group.Name))",
-    after: "own).length > 0",
+    before: "!startedVersions(view, job, group, own).some(hasSameTasks)",
+    after: "startedVersions(view, job, group, own).length === 0",
   },
   {
     name: "new metadata wakes no blocked evaluation",
