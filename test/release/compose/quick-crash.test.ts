@@ -135,6 +135,7 @@ unlessMissing(missingForDockerMachine).describe("a service whose new version cra
       const releases = async () => (await machine.steppe("compose releases")).output;
       await until(async () => /healthy, current, revert of 1[^]*reverted/.test(await releases()), "the revert");
       expect(machine.docker("exec", ...machine.containers(worker), "sh", "-c", "echo $RELEASE")).toBe("1\n");
+      expect(await read("deployments")).toContainEqual(expect.objectContaining({ JobVersion: 1, Status: "failed" }));
     },
     400_000,
   );
