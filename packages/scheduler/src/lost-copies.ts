@@ -43,12 +43,27 @@ export function mayServeUntilReplaced(alloc: Allocation): boolean {
 export function isLastResort(view: ReadView, alloc: Allocation): boolean {
   const node = view.get("nodes", alloc.NodeID);
   if (!node || !(isUnreachableNode(node) ? hasServedUntilLost(node, alloc) : runsSinceLoss(alloc))) return false;
+  const group = groupThatWants(view, alloc);
+  if (!group) return false;
+  return mayServeUntilReplaced(alloc) || (group.Count <= DATA_COPIES_MAX && isStillTheOnlyCopy(view, node, alloc));
+}
+
+/**
+ * Whether a copy that a reboot has stopped may start again beside its replacement. It has been healthy, and the
+ * replacement may never be, as if an outside service accepts only the old machine's address.
+ */
+export const mayRestartBesideReplacement = (alloc: Allocation): boolean =>
+  alloc.DeploymentStatus?.Healthy === true &&
+  findGroup(alloc.Job, alloc.TaskGroup)?.Migrate?.StartFirst === true &&
+  mayServeUntilReplaced(alloc);
+
+/** The copy's group in the current job, unless a stop or a release has given the copy up. */
+export function groupThatWants(view: ReadView, alloc: Allocation): TaskGroup | undefined {
   const job = view.get("jobs", jobKey(alloc.Namespace, alloc.JobID));
   const group = findGroup(job, alloc.TaskGroup);
-  if (!job || !group || job.Stop || group.Count === 0 || job.CreateIndex !== alloc.Job.CreateIndex) return false;
+  if (!job || !group || job.Stop || group.Count === 0 || job.CreateIndex !== alloc.Job.CreateIndex) return undefined;
   const { Migrate, StartFirst } = alloc.DesiredTransition ?? {};
-  if ((Migrate && !StartFirst) || isRetired(view, job, group, alloc)) return false;
-  return mayServeUntilReplaced(alloc) || (group.Count <= DATA_COPIES_MAX && isStillTheOnlyCopy(view, node, alloc));
+  return (Migrate && !StartFirst) || isRetired(view, job, group, alloc) ? undefined : group;
 }
 
 /**

@@ -17,7 +17,7 @@ import {
 } from "@steppe/structs";
 
 import { areInterchangeable, isKnownToServe } from "./availability.js";
-import { isLastResort, mayServeUntilReplaced } from "./lost-copies.js";
+import { groupThatWants, isLastResort, mayRestartBesideReplacement, mayServeUntilReplaced } from "./lost-copies.js";
 import { GroupFeasibility } from "./nodes/feasibility.js";
 import { QuotaBudget, quotaOf } from "./nodes/quotas.js";
 import { outageIndex, wasDrainedInOutage } from "./outages.js";
@@ -43,6 +43,7 @@ export function lostWithNode(view: ReadView, node: Node): Allocation[] {
  * The lost allocations that a returning node keeps: those that the job still wants there, and whose replacements have
  * not started, or have failed. The job's next evaluation stops such a replacement. A copy without data that has been
  * getting calls is also kept while its replacement does not serve, on a drained node too: see `resolveReconnects`.
+ * So is one with `start_first` that has been healthy, although its machine has shut down.
  *
  * @param described the node as its agent describes it now
  */
@@ -72,7 +73,8 @@ export function keptByReturningNode(view: ReadView, node: Node, described: Node)
     const serves = (alloc: Allocation): boolean => isKnownToServe(view, alloc, Infinity);
     const [running, serving] = [completeGroups(job, allocs), completeGroups(job, allocs.filter(serves))];
     const isNeeded = (alloc: Allocation): boolean => {
-      const canOverlap = mayServeUntilReplaced(alloc) && isLastResort(view, alloc);
+      const mayRestart = !isDrained && mayRestartBesideReplacement(alloc) && groupThatWants(view, alloc) !== undefined;
+      const canOverlap = mayRestart || (mayServeUntilReplaced(alloc) && isLastResort(view, alloc));
       if (isDrained && !(canOverlap && hasReplacement(alloc))) return false;
       if (!canOverlap && alloc.DesiredTransition?.Migrate === true) return false;
       if (!canOverlap && needsReplacement(alloc.Job, job, alloc.TaskGroup)) return false;

@@ -29,8 +29,9 @@ export function applyDisconnects(
     AllocStates: [...(AllocStates ?? []), clientStatusState(ClientStatus, nowMs)],
   });
   for (const alloc of reconnects) run.builder.change(alloc, reconnected(alloc));
-  for (const alloc of handovers) {
-    const DesiredTransition = { ...NO_TRANSITION, ...alloc.DesiredTransition, Migrate: true, StartFirst: true };
+  for (const { alloc, toNodeID } of handovers) {
+    const move = { Migrate: true, StartFirst: true, ...(toNodeID && { MoveTo: toNodeID }) };
+    const DesiredTransition = { ...NO_TRANSITION, ...alloc.DesiredTransition, ...move };
     run.builder.change(alloc, { ...reconnected(alloc), DesiredTransition });
   }
 }

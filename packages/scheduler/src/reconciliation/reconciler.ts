@@ -15,7 +15,7 @@ import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classifica
 import type { Rollout } from "./deployments.js";
 import { hasSlot } from "./displaced-copies.js";
 import { byName, CopyNames, newestByName, splitByCount } from "./names.js";
-import { resolveReconnects } from "./reconnects.js";
+import { type Handover, resolveReconnects } from "./reconnects.js";
 import { chooseStandIns, outdatedCopies, spareCopies } from "./stand-ins.js";
 import { isReleased, separateSucceeded, succeeds, updatedHandovers } from "./start-first.js";
 import { StopReason } from "./stop-reasons.js";
@@ -60,7 +60,7 @@ export interface GroupChanges {
   /** Allocations that keep running after their node has reconnected. */
   readonly reconnects: Allocation[];
   /** Reconnected allocations that keep running until their replacements serve. */
-  readonly handovers: Allocation[];
+  readonly handovers: Handover[];
   readonly updates: DesiredUpdates;
   /** How many canaries the deployment requires. */
   desiredCanaries: number;

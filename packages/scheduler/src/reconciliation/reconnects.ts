@@ -1,16 +1,22 @@
 import { type Allocation, AllocClientStatus, disconnectPolicy, isCanary } from "@steppe/structs";
 
 import { availability } from "../availability.js";
-import { mayServeUntilReplaced } from "../lost-copies.js";
+import { mayRestartBesideReplacement, mayServeUntilReplaced } from "../lost-copies.js";
 import { type ClassifiedAllocations, isOfVersion } from "./classification.js";
 import { reconnectWinner, survivesDisconnect } from "./disconnection.js";
 import { StopReason } from "./stop-reasons.js";
 import { needsReplacement } from "./task-changes.js";
 
+export interface Handover {
+  readonly alloc: Allocation;
+  /** Set after a reboot. The drainer drops a move with a target if the replacement keeps failing. */
+  readonly toNodeID: string | undefined;
+}
+
 interface Changes {
   readonly stops: { alloc: Allocation; reason: string }[];
   readonly reconnects: Allocation[];
-  readonly handovers: Allocation[];
+  readonly handovers: Handover[];
 }
 
 /**
@@ -30,7 +36,10 @@ export function resolveReconnects(lists: ClassifiedAllocations, changes: Changes
     const leaves = others.length > 0 && (original.DesiredTransition?.Migrate === true || lists.drained.has(original));
     const winner = (superseded || leaves ? others[0] : chooseWinner(original, others, lists)) ?? original;
     if (winner !== original) {
-      if (!serves(winner, lists) && canHandOver(original, winner)) changes.handovers.push(original);
+      const hasRebooted = original.ClientStatus !== AllocClientStatus.running;
+      const toNodeID = hasRebooted && !superseded && !leaves ? winner.NodeID : undefined;
+      if (!serves(winner, lists) && canHandOver(original, winner, lists))
+        changes.handovers.push({ alloc: original, toNodeID });
       else changes.stops.push({ alloc: original, reason: StopReason.reconnected });
       continue;
     }
@@ -57,8 +66,11 @@ function chooseWinner(original: Allocation, others: readonly Allocation[], lists
   return isWorse && disconnectPolicy(original).reconcile === "best_score" ? running : reconnectWinner(original, others);
 }
 
-function canHandOver(original: Allocation, successor: Allocation): boolean {
+function canHandOver(original: Allocation, successor: Allocation, { drained }: ClassifiedAllocations): boolean {
   const { Migrate, StartFirst } = original.DesiredTransition ?? {};
-  if (original.ClientStatus !== AllocClientStatus.running || (Migrate && !StartFirst)) return false;
+  const mayRun =
+    original.ClientStatus === AllocClientStatus.running ||
+    (mayRestartBesideReplacement(original) && !drained.has(original));
+  if (!mayRun || (Migrate && !StartFirst)) return false;
   return mayServeUntilReplaced(original) && !needsReplacement(original.Job, successor.Job, successor.TaskGroup);
 }

@@ -1,5 +1,5 @@
 // The test is the nodes. The machine of a service's only copy announces its shutdown.
-import { afterEach, expect, test } from "@jest/globals";
+import { afterEach, describe, expect, test } from "@jest/globals";
 import { NODE_FEATURES, SHUTDOWN_ATTRIBUTE } from "@steppe/structs";
 
 import { A, B, BeatingCluster, C, jobOf } from "./beating-cluster.js";
@@ -91,6 +91,35 @@ test.each(["pending", "failed"])("a node that was down keeps the copy if the rep
   await stayAway(original.NodeID);
   await boot(original);
   expect(liveIDs()).toEqual([original.ID]);
+});
+
+describe("a node that was down, and whose copy's replacement runs but does not serve,", () => {
+  const running = (Restarts: number, Health: string) => ({ TaskStates: { t: { State: "running", Restarts, Health } } });
+  async function reboot() {
+    const { original, replacement } = await shutDown();
+    await cluster.report(replacement, "running", running(0, "unknown"));
+    await cluster.report(original, "running", { TaskStates: { t: { State: "pending", Health: "unhealthy" } } });
+    await stayAway(original.NodeID);
+    await boot(original);
+    expect(liveIDs().toSorted()).toEqual([original.ID, replacement.ID].toSorted());
+    await cluster.report(original, "running", running(0, "healthy"));
+    await cluster.pass(2);
+    return { original, replacement };
+  }
+
+  test("starts the copy again until the replacement is healthy", async () => {
+    const { replacement } = await reboot();
+    await cluster.report(replacement, "running", { ...running(0, "healthy"), ...healthy() });
+    await cluster.pass(2);
+    expect(liveIDs()).toEqual([replacement.ID]);
+  });
+
+  test("keeps the copy for good if the replacement keeps failing", async () => {
+    const { original, replacement } = await reboot();
+    await cluster.report(replacement, "running", running(3, "unhealthy"));
+    await cluster.pass(60);
+    expect([liveIDs(), cluster.allocations("web").length]).toEqual([[original.ID], 2]);
+  });
 });
 
 test.each([
