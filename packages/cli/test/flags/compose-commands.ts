@@ -56,6 +56,10 @@ async function composeProjects({ steppe, cluster }: Stage): Promise<void> {
   writeFileSync("needs.yaml", "services: { report: { depends_on: [db] }, db: { image: postgres, ports: [5432] } }");
   await steppe.fails(`${up} -f needs.yaml report`, "-allow public-port");
   await steppe.shows(`${up} -f needs.yaml --no-deps report`, "report runs at");
+  writeFileSync("side.yaml", "services: { tool: { image: a, x-schedule: '0 0 29 2 *' } }");
+  await steppe.ok(`${up} -f side.yaml`);
+  await steppe.fails(up, /has read side.yaml.*would remove the job "night-tool-schedule".*-allow missing-file/);
+  await steppe.ok(`${up} -allow missing-file`);
   writeFileSync("both.env", "STAGE=test\nCOMPOSE_FILE=nightly.yaml:needs.yaml");
   expect((await steppe.run("job validate -env-file both.env nightly.yaml")).err).toContain("needs.yaml is not read");
   await steppe.fails("compose run -p night -allow all report", "-allow needs shared-data");
@@ -221,7 +225,13 @@ async function forwardedCopies({ steppe }: Stage): Promise<void> {
 
 async function composeDown({ steppe, cluster }: Stage): Promise<void> {
   writeFileSync("blog/compose.yaml", "services: { api: { image: a } }");
-  await steppe.fails("compose down -f blog/compose.yaml", "If it is yours, add -project-name blog");
+  await steppe.fails("compose down -f blog/compose.yaml", "give -project-name blog and no file");
+  writeFileSync("tools.yaml", "name: blog\nservices: { adminer: { image: adminer } }");
+  for (const flags of ["", "-p blog"])
+    await steppe.fails(
+      `compose down ${flags} -f tools.yaml`,
+      "that tools.yaml lacks (web), and this command acts on all",
+    );
   const TaskGroups = [{ Name: "g", Tasks: [{ Name: "t", Driver: "raw_exec", Config: { command: "true" } }] }];
   const schedule = { Type: "batch", Meta: { compose_project: "blog" }, Periodic: { Spec: "0 0 29 2 *" }, TaskGroups };
   const ids = ["blog-nightly", "blog-paused"];

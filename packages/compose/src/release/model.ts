@@ -14,6 +14,7 @@ export const RISKS = [
   "lost-writes",
   "new-password",
   "unknown-outcome",
+  "missing-file",
 ] as const;
 export type Risk = (typeof RISKS)[number];
 
@@ -28,6 +29,8 @@ export interface ReleaseOptions {
   readonly preservesCounts?: boolean;
   readonly preservesResources?: boolean;
   readonly isNamedAfterDirectory?: boolean;
+  /** The names of the Compose files, without their directories. */
+  readonly files?: readonly string[];
   /** The jobs are from this version of the main job, and not from a file. */
   readonly rollbackTo?: number;
 }
@@ -54,6 +57,8 @@ export interface ProjectState {
   readonly anonymous?: string;
   /** A `StorageRecord`, as JSON. */
   readonly storage?: string;
+  /** The `files` of the last run for all services, as JSON. */
+  readonly files?: string;
 }
 
 export type DeploymentRow = Omit<Deployment, "TaskGroups"> & {

@@ -7,6 +7,7 @@ import { type ProjectJob, wholeOf } from "../translation/translate.js";
 import type { Decision, DryRun, JobToRegister, Memory, Note, Observed, Response, Step, Wanted } from "./model.js";
 import { awaitEarlierRuns, runOnce } from "./one-shots.js";
 import { givePasswords, warnOfRejectedPasswords } from "./password-release.js";
+import { recordFiles } from "./file-record.js";
 import { announceRemovals, checkFile, checkJobs, checkWithServers, removedJobs } from "./refusals.js";
 import { outdatedSchedules, registerSchedule } from "./schedules.js";
 import {
@@ -51,7 +52,7 @@ function stagesOf({ translation, options }: Wanted): Stage[] {
   const notices = [announceRemovals, announceStrandedChanges, announceSkippedDependencies, warnOfRejectedPasswords];
   const first =
     options.rollbackTo === undefined
-      ? [checkFile, awaitOtherChanges, checkWithServers, ...notices, prepareStorage]
+      ? [checkFile, awaitOtherChanges, checkWithServers, ...notices, prepareStorage, recordFiles]
       : [checkJobs, checkWithServers];
   const earlier = oneShots.filter(({ isBeforeRelease }) => isBeforeRelease);
   const later = oneShots.filter(({ isBeforeRelease }) => !isBeforeRelease);

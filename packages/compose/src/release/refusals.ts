@@ -15,6 +15,7 @@ import { knownImagesOf } from "../translation/images.js";
 import { jobsOf, type Translation } from "../translation/translate.js";
 import { faultsOf } from "./databases.js";
 import { groupsOf, imagesOf, isSameGroup, named, namesOf, nodeOf, repositoryOf, volumesOf } from "./groups.js";
+import { missingFile } from "./file-record.js";
 import type { Observed, Risk, Step } from "./model.js";
 import { ONE_OFF_META } from "./one-off.js";
 import { rejectedPassword } from "./password-release.js";
@@ -59,6 +60,7 @@ const RULES: Readonly<Record<FileRisk, (situation: Situation) => string | undefi
   "shared-data": sharedData,
   "public-port": publicPort,
   "new-password": rejectedPassword,
+  "missing-file": (situation) => missingFile(situation, removalsOf(situation)),
   "lost-writes": (situation) =>
     lostWrites(situation) ?? unkeptVolume(situation) ?? unmountedDatabase(situation) ?? replacedDatabase(situation),
 };
@@ -106,11 +108,16 @@ export const checkWithServers: Stage = (situation) => {
   return next && { kind: "dryRun", job: next.job };
 };
 
+function removalsOf(situation: Situation): string[] {
+  const { running, groups } = situation;
+  const services = namesOf(running?.TaskGroups ?? []).filter((name) => !named(groups, name));
+  return [...services, ...removedJobs(situation).map((id) => `the job "${id}"`)];
+}
+
 /** Says what the release removes, before it changes anything. */
 export const announceRemovals: Stage = (situation) => {
-  const { running, groups, wanted } = situation;
-  const services = namesOf(running?.TaskGroups ?? []).filter((name) => !named(groups, name));
-  const removed = [...services, ...removedJobs(situation).map((id) => `the job "${id}"`)];
+  const { running, wanted } = situation;
+  const removed = removalsOf(situation);
   if (removed.length > 0)
     situation.say("line", `The file no longer has these, so the release removes them: ${removed.join(", ")}`);
   const mounted = mountedVolumes(wanted.translation.storage);

@@ -314,6 +314,34 @@ describe("a run", () => {
     ]);
   });
 
+  describe("that names other files than the last run", () => {
+    const [SITE, WORKER] = ["site: { image: site, x-https: shop.example.com:80 }", "worker: { image: worker }"];
+    function planAfter(recorded: string[], files: string[], services: string[], allows: string[] = []) {
+      const observed = clusterWith([[SITE, WORKER]]);
+      const state = { ...observed.state, files: JSON.stringify(recorded) };
+      return plan(services, { ...observed, state }, { files, allows });
+    }
+
+    test.each([
+      ["a forgotten file", ["a.yaml", "prod.yaml"], ["a.yaml"], [SITE], /read prod.yaml.*would remove worker/],
+      ["a file with a tool", ["a.yaml"], ["tools.yaml"], ["tool: { image: tool }"], /would remove site, worker/],
+      ["a file without the site", ["a.yaml"], ["tools.yaml"], [WORKER], /would remove site\./],
+    ])("is refused for %s", async (_, recorded, files, services, reason) => {
+      expect((await planAfter(recorded, files, services)).refusal).toMatch(reason);
+      const allowed = await planAfter(recorded, files, services, ["missing-file"]);
+      expect([allowed.refusal, allowed.state?.files]).toEqual([undefined, JSON.stringify(files)]);
+    });
+
+    test.each([
+      ["removes nothing", ["a.yaml", "prod.yaml"], ["a.yaml"], [SITE, WORKER]],
+      ["adds a file", ["a.yaml"], ["a.yaml", "prod.yaml"], [SITE]],
+      ["has renamed the only file", ["v1.yaml"], ["v2.yaml"], [SITE]],
+      ["follows a release without that record", [], ["tools.yaml"], [WORKER]],
+    ])("goes on if it %s", async (_, recorded, files, services) => {
+      expect((await planAfter(recorded, files, services)).refusal).toBeUndefined();
+    });
+  });
+
   describe("of a project from 0.2.0", () => {
     const shared = '1 warning:\n\n* the job "staging" also has shop.example.com: the instances of both share';
 

@@ -10,7 +10,7 @@ import {
   loadProjectName,
   taskNameOf,
 } from "@steppe/compose";
-import { type Job, nameIndex, type Task, type TaskGroup } from "@steppe/structs";
+import { type Job, nameIndex, routesOf, type Task, type TaskGroup } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
@@ -41,8 +41,9 @@ export function requireFiles(invocation: Invocation): readonly string[] {
 function identify(invocation: Invocation): { name: string; options?: LoadOptions } {
   const given = invocation.flags.text("project-name") ?? (process.env["COMPOSE_PROJECT_NAME"] || undefined);
   if (given === "") throw errors.emptyArgument();
-  if (given !== undefined) return { name: given };
+  if (given !== undefined && !invocation.flags.has("file")) return { name: given };
   const options = loadOptionsOf(invocation.with(requireFiles(invocation)));
+  if (given !== undefined) return { name: given, options };
   const { name, problems } = loadProjectName(options);
   if (problems.length === 0) return { name, options };
   const lines = ["cannot read the project's name. Add -project-name, or correct:", ...problems.map(problemLine)];
@@ -80,12 +81,18 @@ export async function findReleased(invocation: Invocation, { changes = false } =
   return project;
 }
 
-/** Many directories are called `app` or `deploy`, and colleagues share a namespace. */
+/**
+ * Many directories are called `app` or `deploy`, and colleagues share a namespace. And Docker Compose acts only on the
+ * services of the files, so a caller who names a file with a tool does not mean the site.
+ */
 function refuseOtherProject(project: ReleasedProject, options: LoadOptions): void {
   const { removed, isNamedAfterDirectory } = compareWithFile(project, options);
-  if (!isNamedAfterDirectory || removed.length === 0) return;
+  const lacksSite =
+    removed.length === project.services.length ||
+    routesOf({ TaskGroups: removed.map(({ group }) => group) }).length > 0;
+  if (removed.length === 0 || !(isNamedAfterDirectory || lacksSite)) return;
   const [name, others] = [project.name, removed.map(({ task }) => task.Name).join(", ")];
-  const reason = `the project "${name}" has services that ${options.file} lacks (${others}). If it is yours, add -project-name ${name}`;
+  const reason = `the project "${name}" has services that ${options.file} lacks (${others}), and this command acts on all. If that is intended, give -project-name ${name} and no file`;
   throw errors.invalid({ reason });
 }
 

@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import { dirname, relative, resolve } from "node:path";
+import { basename, dirname, relative, resolve } from "node:path";
 
 import type { RowOf } from "@steppe/api";
 import {
@@ -77,7 +77,8 @@ export class Project {
     for (const override of new Set([...overrides, ...(listed.includes(relative("", file)) ? listed : [])]))
       if (existsSync(override) && !named.includes(resolve(override)))
         invocation.note(`Warning: ${override} is not read. To use it, name it after ${file}.`);
-    this.#options = { ...optionsOf(invocation), isNamedAfterDirectory: this.#loaded.isNamedAfterDirectory };
+    const { isNamedAfterDirectory } = this.#loaded;
+    this.#options = { ...optionsOf(invocation), isNamedAfterDirectory, files: named.map((each) => basename(each)) };
     this.name = this.#loaded.project.name;
     this.namespace = api.namespace ??= "default";
   }
