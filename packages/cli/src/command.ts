@@ -5,6 +5,8 @@ import type { CommandOutline, Invocation } from "./invocation.js";
 export interface Command extends CommandOutline {
   /** All words after the first argument are arguments, even if they look like flags: `alloc exec ALLOC ls -l`. */
   readonly rawArguments?: boolean;
+  /** For a caller who gives too many arguments, if the call without them would do harm. */
+  readonly surplusAdvice?: string;
   /** Imports the handler and runs it, so that other commands' code is never loaded. Resolves with the exit code. */
   readonly run: (invocation: Invocation) => Promise<number>;
 }

@@ -103,7 +103,7 @@ export function parseFlags(
     const name = ownName(specs, match[1] ?? "", match[2] ?? (word.startsWith("--") ? argv[at + 1] : undefined));
     const spec = Object.hasOwn(specs, name) ? specs[name] : undefined;
     if (spec === undefined && match[2] === undefined && joinedSwitches(specs, name)) {
-      for (const letter of name) flags.add(letter, "");
+      for (const letter of name) flags.add(ownName(specs, letter, undefined), "");
       continue;
     }
     if (spec === undefined) throw unknownFlag(command, specs, word, name);
@@ -123,11 +123,12 @@ const withoutSeparator = (words: readonly string[]): readonly string[] =>
 
 /** Accepts `-it` for `-i -t`, as Docker does. */
 const joinedSwitches = (specs: FlagSpecs, name: string): boolean =>
-  [...name].every((letter) => specs[letter]?.kind === "switch");
+  [...name].every((letter) => specs[ownName(specs, letter, undefined)]?.kind === "switch");
 
 function unknownFlag(command: CommandSyntax, specs: FlagSpecs, word: string, name: string): Error {
   const hint = flagHint(command.name, specs, name);
-  return errors.unknownFlag({ flag: word, hint, command: `steppe ${command.name}` });
+  // The value may be a password.
+  return errors.unknownFlag({ flag: word.replace(/=[^]*/, ""), hint, command: `steppe ${command.name}` });
 }
 
 function validateValue(flag: string, { kind }: FlagSpec, value: string): string {

@@ -55,7 +55,7 @@ const DRY_RUNS: Readonly<Record<string, string>> = {
 
 export const PUBLISH_ADVICE = "`steppe port-forward` reaches its ports";
 
-/** By a command and one of its flags in Docker Compose. */
+/** By a command and one of its flags in Docker or Docker Compose. */
 const COMPOSE_ADVICE: readonly (readonly [RegExp, string])[] = [
   [/^compose down (v|volumes)$/, "this deletes no data. Afterwards, `steppe volume delete NAME` deletes a volume"],
   [/^compose down rmi$/, "the nodes remove unused images by themselves"],
@@ -65,7 +65,6 @@ const COMPOSE_ADVICE: readonly (readonly [RegExp, string])[] = [
   [/^compose logs index$/, "`steppe alloc logs ALLOC` prints one copy, and `steppe compose ps` has its allocation"],
   [/^compose ps filter$/, "use -status, such as `-status running`"],
   [/^compose ps no-trunc$/, "`-q` prints whole IDs, and `-format json` whole values"],
-  [/^compose restart no-deps$/, "leave it out, because only the named services restart"],
   [/^compose run (P|publish|service-ports)$/, PUBLISH_ADVICE],
   [/^compose run (v|volume)$/, "pass a file on stdin, or write the mount into a service of a profile, and run that"],
   [/^compose run name$/, "leave it out. The command's job gets a name of its own, which `-d` prints"],
@@ -74,7 +73,10 @@ const COMPOSE_ADVICE: readonly (readonly [RegExp, string])[] = [
   [/^compose run env-from-file$/, "export the variables, and name each with `-e NAME`"],
   [/^compose run use-aliases$/, "a one-off command gets no requests. `steppe compose exec` runs in a copy that does"],
   [/^compose up scale$/, "write `replicas`, or run `steppe job scale PROJECT SERVICE COUNT`"],
-  [/^compose up (force-recreate|always-recreate-deps)$/, "`steppe compose restart` gives services new containers"],
+  [
+    /^compose up (force-recreate|always-recreate-deps)$/,
+    "leave it out, because `up` replaces each service whose image, values or files have changed. `steppe compose restart SERVICE` restarts one without any change",
+  ],
   [/^compose up no-recreate$/, "only changed services are replaced. `up -no-deps SERVICE` releases just that one"],
   [/^compose up no-build$/, "`-build=false` builds no service that has an `image`"],
   [/^compose up wait-timeout$/, "the wait follows from `start_period` and `retries` of each `healthcheck`"],
@@ -84,7 +86,12 @@ const COMPOSE_ADVICE: readonly (readonly [RegExp, string])[] = [
   ],
   [/^compose up (attach|attach-dependencies|no-attach)$/, "`steppe compose logs -f SERVICE` follows the output"],
   [/^compose \w+ project-directory$/, "paths are relative to the first file. Name that with -file"],
+  [/^compose \w+ (ansi|progress|parallel|quiet-pull|quiet-build)$/, "leave it out. It would change no result"],
+  [/^registry login (p|password)$/, "give the password on stdin, with -password-stdin"],
 ];
+
+/** Compose's flags before the verb that take a value, and that Steppe lacks. Their value is not the verb. */
+const FOREIGN_PROJECT_FLAGS = ["ansi", "progress", "parallel", "project-directory"];
 
 /** Compose has the flags of the project before the verb, where `-f` is always a file. This moves them behind it. */
 export function withComposeVerbFirst(argv: readonly string[], specs: Specs): readonly string[] {
@@ -94,7 +101,8 @@ export function withComposeVerbFirst(argv: readonly string[], specs: Specs): rea
     const [, given, value = ""] = /^--?([\w-]+)(=[^]*)?$/.exec(word) ?? [];
     if (given === undefined) return ["compose", word, ...moved, ...argv.slice(at + 1)];
     const name = ownName(specs, given, undefined);
-    const takesNext = value === "" && (specs[name]?.kind ?? "switch") !== "switch";
+    const hasValue = (specs[name]?.kind ?? "switch") !== "switch" || FOREIGN_PROJECT_FLAGS.includes(name);
+    const takesNext = value === "" && hasValue;
     moved.push(`-${name}${takesNext ? `=${argv[++at]}` : value}`);
   }
   return argv;

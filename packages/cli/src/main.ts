@@ -98,6 +98,8 @@ function checkArguments(command: Command, count: number): void {
   const least = words.filter((word) => !word.startsWith("[")).length;
   const most = words.some((word) => word.includes("...")) ? Infinity : words.length;
   if (count >= least && count <= most) return;
+  if (count > most && command.surplusAdvice)
+    throw errors.invalid({ reason: `too many arguments for \`steppe ${command.name}\`: ${command.surplusAdvice}` });
   throw errors.usage({ expected: command.arguments ?? "no arguments", command: `steppe ${command.name}` });
 }
 

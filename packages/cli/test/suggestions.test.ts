@@ -78,6 +78,12 @@ test.each([
   ["compose down -t 5", "write `stop_grace_period`"],
   ["compose up --exit-code-from tests", "`steppe compose run SERVICE` exits with"],
   ["compose --project-directory=app up", "Name that with -file"],
+  ["compose --project-directory app up", "Name that with -file"],
+  ["compose --progress plain up", 'unknown flag "-progress": leave it out'],
+  ["compose up --force-recreate", "leave it out, because `up` replaces each service"],
+  ["compose up --pull missing", "that is the default"],
+  ["compose down worker", "`steppe job scale PROJECT SERVICE 0` stops one"],
+  ["registry login --password=hunter2 example.com", 'unknown flag "--password": give the password on stdin'],
   ["job status -x", 'unknown flag "-x"; '],
 ])("steppe %s says %s", async (line, text) => {
   expect((await call(wordsOf(line), 80)).err).toContain(text);
@@ -101,6 +107,8 @@ test("a harmless word never gets a destructive suggestion, in any group", () => 
 });
 
 test("the other programs' spellings work", () => {
+  expect(parsed("compose ps -aq").flags.names).toEqual(["all", "quiet"]);
+  expect(parsed("compose logs -tf").flags.names).toEqual(["timestamps", "f"]);
   for (const noun of ["job", "node", "alloc", "volume", "plugin"])
     expect(parsed(`${noun} list`).command.name).toBe(`${noun} status`);
   for (const { name } of commands.filter(({ flags }) => flags?.["yes"] && !flags["y"]))

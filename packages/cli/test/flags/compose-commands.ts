@@ -123,6 +123,7 @@ async function composeServices(stage: Stage): Promise<void> {
   await steppe.shows(`${exec} -t web tty`, "/dev/pts");
   await steppe.fails(`${exec} --index 2 web ls`, "copy 2 of web does not run");
 
+  await steppe.fails("compose restart -p blog --no-deps app", 'no service "app". It has: web');
   await steppe.formats("compose releases -p blog", "0.Release", 1);
   await steppe.shows("compose rollback -p blog -allow old-values -dry-run", /Back to release 0.*\nweb returns/);
   expect(steppe.requests).not.toMatch(/^PUT/m);

@@ -76,6 +76,8 @@ async function groupOf({ api, args }: Invocation, job: NamespacedId): Promise<st
   const having = groups.filter(({ Tasks }) => Tasks.some(({ Name }) => Name === (given ?? Name)));
   const group = groups.find(({ Name }) => Name === given) ?? (having.length === 1 ? having[0] : undefined);
   if (group) return group.Name;
+  if (given === undefined && groups.some(({ Name }) => Name === args[1]))
+    throw errors.usage({ expected: `a port after ${args[1]}, such as 15432:5432`, command: "steppe port-forward" });
   const names = groups.map(({ Name }) => Name).join(", ");
   throw errors.invalid({ reason: `name one of the groups of job "${job.ID}" before the port: ${names}` });
 }

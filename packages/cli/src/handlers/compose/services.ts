@@ -27,6 +27,10 @@ const ENVIRONMENT_BYTES_MAX = 8 * 1024;
 
 export function up(invocation: Invocation): Promise<number> {
   const value = invocation.flags.text("pull") ?? "policy";
+  if (value === "missing")
+    throw errors.invalid({
+      reason: "leave out -pull missing: that is the default, unless a service has a `pull_policy`",
+    });
   if (!["always", "policy"].includes(value))
     throw errors.flagValue({ flag: "pull", expected: "always or policy", value });
   const selection = { services: invocation.args, withDependencies: !invocation.flags.switch("no-deps") };
