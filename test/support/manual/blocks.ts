@@ -69,6 +69,8 @@ export const PAGES = {
   compose: ["docs/guides/compose-to-https.md"],
   /** test/release/compose/daily-guide.test.ts, on such a cluster. */
   daily: ["docs/guides/compose-daily.md"],
+  /** test/release/compose/data-guide.test.ts, on such a cluster. */
+  data: ["docs/guides/compose-data.md"],
   /** test/release/images/own-application.test.ts, on the desk of such a cluster. */
   images: ["docs/guides/dockerfile-to-https.md"],
   /** test/release/machines/wireguard.test.ts, on machines without a private network. */
