@@ -163,6 +163,20 @@ describe("after a restore of the state", () => {
       }),
   );
 
+  test("a run that nothing awaits is not repeated by a node that has forgotten it", () =>
+    withTeam(async (team) => {
+      const { site } = team;
+      const services = FIRST_FILE.services.map((each) => ({ ...each, isUnawaited: each.role === "migrate" }));
+      await release(team, slow({ services }, "migrate"));
+      const [{ nodeID }] = runsOf(team, "migrate");
+      const restore = await saveState(team);
+      await site.sleep(330_000);
+      await site.nodes.agentOn(site.nodes.machineOf(nodeID)).allocations.collectAll();
+      await restore();
+      await site.sleep(60_000);
+      expect(runsOf(team, "migrate")).toHaveLength(1);
+    }));
+
   test.each(["migrate", "report"])("no second %s starts while one since the snapshot may still run", (name) =>
     withTeam(async (team) => {
       const { site } = team;

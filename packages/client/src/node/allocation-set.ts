@@ -14,7 +14,7 @@ import {
   AllocDesiredStatus,
   clientTerminal,
   hasStarted,
-  isExclusiveRun,
+  isComposeRun,
   predecessorsOf,
   serverTerminal,
   type TaskState,
@@ -139,7 +139,7 @@ export class AllocationSet {
         if (runner) runner.update(assignment);
         // There is nothing to run: the servers want the allocation stopped, or an earlier agent reported it terminal.
         else if (terminalStatus(assignment)) this.#ignored.set(assignment.ID, assignment.AllocModifyIndex);
-        else if (isExclusiveRun(assignment) && hasStarted(assignment)) this.#refuseRepetition(assignment);
+        else if (isComposeRun(assignment.Job) && hasStarted(assignment)) this.#refuseRepetition(assignment);
         else created.push(assignment);
       }
       for (const field of ADDED_FIELDS)
