@@ -108,7 +108,7 @@ export interface Observed {
   /** What the databases said to the file's new passwords, before the run's first step. */
   readonly passwords?: readonly TriedPassword[];
   /** Empty for a token that may not read nodes. */
-  readonly nodes: readonly { readonly ID: string; readonly Name: string }[];
+  readonly nodes: readonly { readonly ID: string; readonly Name: string; readonly SchedulingEligibility?: string }[];
   /** The jobs whose IDs could be those of the project. */
   readonly nearJobs: readonly (Pick<JobListStub, "ID" | "Meta"> &
     Partial<Pick<JobListStub, "ParentID" | "Periodic" | "Status" | "Stop">>)[];

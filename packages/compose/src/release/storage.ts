@@ -1,4 +1,6 @@
 // The stage that records a project's key and node, and creates its volumes.
+import { NodeEligibility } from "@steppe/structs";
+
 import type { Storage } from "../translation/translate.js";
 import { NO_NODE, type Observed } from "./model.js";
 import type { Stage } from "./situation.js";
@@ -11,7 +13,7 @@ export const missingVolumes = (volumes: Observed["volumes"], storage: Storage): 
 
 export const prepareStorage: Stage = (situation) => {
   const { key, nodeID, translation } = situation.wanted;
-  const { state, volumes } = situation.observed;
+  const { state, volumes, nodes } = situation.observed;
   const { storage } = translation;
   if (state.key === undefined) return { kind: "saveState", state: { ...state, key } };
   const record = nextRecord(situation);
@@ -31,5 +33,11 @@ export const prepareStorage: Stage = (situation) => {
   const waiting = storage.services.join(", ");
   const node = situation.nodeName(nodeID);
   situation.say("line", `Storage is on node ${node}. While that is down or drained, these wait: ${waiting}`);
+  // A node stays ineligible after a drain. The scheduler's reason would only name the constraint on its ID.
+  if (nodes.find(({ ID }) => ID === nodeID)?.SchedulingEligibility === NodeEligibility.ineligible)
+    situation.say(
+      "warning",
+      `${node} is ineligible, so no new copy of ${waiting} starts until you run \`steppe node eligibility -enable ${nodeID.slice(0, 8)}\``,
+    );
   return undefined;
 };

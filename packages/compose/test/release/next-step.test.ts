@@ -300,6 +300,13 @@ describe("a run", () => {
       expect((await plan([service], EMPTY)).refusal).toBeUndefined();
   });
 
+  test("says that the node of its storage is ineligible", async () => {
+    const nodes = [{ ID: "n1", Name: "one", SchedulingEligibility: "ineligible" }];
+    expect((await plan([DB], { ...clusterWith([[DB]]), nodes })).said).toContain(
+      "one is ineligible, so no new copy of db starts until you run `steppe node eligibility -enable n1`",
+    );
+  });
+
   test("does not begin while a move has stopped the project's database", async () => {
     const observed = { ...clusterWith([[DB]]), volumes: [{ Name: "shop_data", NodeID: "n1", State: "locked" }] };
     expect((await plan([DB, web()], observed)).refusal).toContain("a move is replacing the volume shop_data");
