@@ -104,10 +104,10 @@ test("a last copy that stays gets calls until its signal", async () => {
   expect((await shutDown(groups, () => ({ site: false, db: false }))).times).toEqual({ site: [5, 5], db: [7, 7] });
 });
 
-test("a last copy serves until its replacement does, and holds up only the ingress", async () => {
-  const groups = { site: { delay: 5 }, db: {}, ingress: { job: "ingress", type: "system" } };
+test("a last copy serves until its replacement does, and so do the other last copies and the ingress", async () => {
+  const groups = { site: { delay: 5 }, db: {}, other: {}, ingress: { job: "ingress", type: "system" } };
   const { times } = await shutDown(groups, (second) => ({ db: false, ...(second < 20 && { site: true }) }));
-  expect(times).toEqual({ db: [0, 0], site: [20, 26], ingress: [28, 29] });
+  expect(times).toEqual({ other: [0, 1], db: [20, 20], site: [20, 26], ingress: [28, 29] });
 });
 
 test("a last copy waits a minute at most", async () => {

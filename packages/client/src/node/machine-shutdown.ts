@@ -76,6 +76,10 @@ class MachineShutdown {
     return this.#options.registration.unansweredMs < RESPONSE_MAX_MS;
   }
 
+  get #awaitsAnyReplacement(): boolean {
+    return this.#serving.values().some((runner) => this.#awaitsReplacement(runner));
+  }
+
   #hasStopped(runner: AllocationRunner): boolean {
     return !this.#serving.has(runner) && activeTasks(runner).length === 0;
   }
@@ -92,7 +96,9 @@ class MachineShutdown {
     const lastStartMs = SHUTDOWN_MAX_MS - stopTimeMs(runner.group) - RESPONSE_MAX_MS - PROPAGATION_MS;
     if (elapsedMs >= Math.max(lastStartMs, WAIT_MIN_MS)) return false;
     if (!dependents.every((other) => this.#hasStopped(other))) return true;
-    if (this.#options.registration.lastCopies) return this.#awaitsReplacement(runner) && elapsedMs < REPLACEMENT_MAX_MS;
+    // While the machine stays up for one replacement, the other last copies, such as a database, need not be down.
+    if (this.#options.registration.lastCopies)
+      return this.#isLastCopy(runner) && elapsedMs < REPLACEMENT_MAX_MS && this.#awaitsAnyReplacement;
     // Until the leader has responded, any service can be a last copy.
     return runner.allocation.Job.Type === JobType.service && this.#serversRespond && elapsedMs < RESPONSE_MAX_MS;
   }
