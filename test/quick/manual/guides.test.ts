@@ -5,7 +5,7 @@ import { expect, test } from "@jest/globals";
 
 import { manualPages, PAGES, ROOT, stepsOf } from "../../support/manual/blocks.js";
 
-const GUIDES = [...PAGES.guides, ...PAGES.compose, ...PAGES.daily, ...PAGES.images, ...PAGES.wireguard];
+const GUIDES = [...PAGES.guides, ...PAGES.compose, ...PAGES.daily, ...PAGES.data, ...PAGES.images, ...PAGES.wireguard];
 
 test("every guide is in a list that is typed on a secured cluster", () => {
   expect([...GUIDES].sort()).toEqual(manualPages().filter((page) => page.startsWith("docs/guides/")));

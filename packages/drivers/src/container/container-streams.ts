@@ -10,7 +10,7 @@ import { type OutputFrame, outputFrames } from "../engine/frames.js";
 
 const CTRL_D = "\x04";
 const CTRL_D_INTERVAL_MS = 1000;
-/** While the reader is behind, the engine is asked this often whether the process runs, and has this long to respond. */
+/** While the reader is behind, the engine is asked this often whether the process runs. It is also the timeout. */
 const EXIT_POLL_MS = 250;
 /** Several times what Docker's buffers and the pipes hold when a process exits. */
 const READ_AHEAD_BYTES_MAX = 8 * 1024 * 1024;
