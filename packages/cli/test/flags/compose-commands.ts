@@ -58,7 +58,10 @@ async function composeProjects({ steppe, cluster }: Stage): Promise<void> {
   await steppe.shows(`${up} -f needs.yaml --no-deps report`, "report runs at");
   writeFileSync("side.yaml", "services: { tool: { image: a, x-schedule: '0 0 29 2 *' } }");
   await steppe.ok(`${up} -f side.yaml`);
-  await steppe.fails(up, /has read side.yaml.*would remove the job "night-tool-schedule".*-allow missing-file/);
+  await steppe.fails(up, /released from side.yaml.*would remove the job "night-tool-schedule".*-allow missing-file/);
+  await steppe.ok(`${up} -allow missing-file`);
+  await steppe.ok("compose up -p night -f side.yaml tool");
+  await steppe.fails(up, "released from side.yaml");
   await steppe.ok(`${up} -allow missing-file`);
   writeFileSync("both.env", "STAGE=test\nCOMPOSE_FILE=nightly.yaml:needs.yaml");
   expect((await steppe.run("job validate -env-file both.env nightly.yaml")).err).toContain("needs.yaml is not read");

@@ -1,5 +1,7 @@
 // A run removes what its files lack, where Docker Compose leaves it running. So a forgotten `-f`, or a second file
-// with a tool, would take services down. The names of the last run's files tell that from an edit of a file.
+// with a tool, would take services down. The paths of the last run's files tell that from an edit of a file.
+import { basename } from "node:path";
+
 import { routesOf } from "@steppe/structs";
 
 import { printable } from "../model/problems.js";
@@ -8,9 +10,11 @@ import type { ProjectState } from "./model.js";
 import type { Situation, Stage } from "./situation.js";
 
 export const recordFiles: Stage = ({ wanted, observed: { state } }) => {
-  // A run for some services removes nothing, and need not name all files.
-  if (!wanted.options.files || wanted.translation.whole) return undefined;
-  const files = JSON.stringify(wanted.options.files);
+  const { files: given } = wanted.options;
+  if (!given) return undefined;
+  // A run for some services removes nothing, so the files of the others still count.
+  const earlier = wanted.translation.whole ? recordedFiles(state) : [];
+  const files = JSON.stringify([...earlier, ...given.filter((file) => !hasName(earlier, file))]);
   return state.files === files ? undefined : { kind: "saveState", state: { ...state, files } };
 };
 
@@ -18,13 +22,18 @@ export const recordFiles: Stage = ({ wanted, observed: { state } }) => {
 export function missingFile(situation: Situation, removals: readonly string[]): string | undefined {
   const { files } = situation.wanted.options;
   const recorded = recordedFiles(situation.observed.state);
-  const missing = recorded.filter((file) => files && !files.includes(file));
-  if (missing.length === 0 || removals.length === 0) return undefined;
-  if (recorded.length === 1 && isSameApplication(situation)) return undefined;
-  return `the last run has read ${missing.map(printable).join(" and ")}. This one does not, and would remove ${removals.join(", ")}. Name all of the project's files`;
+  if (!files || removals.length === 0 || recorded.every((file) => files.includes(file))) return undefined;
+  const lacking = recorded.filter((file) => !hasName(files, file));
+  // Each colleague and pipeline has another directory, and a project's only file can have a new name in each release.
+  const mayHaveMoved = lacking.length === 0 || recorded.length === 1;
+  if (mayHaveMoved && isSameApplication(situation)) return undefined;
+  const missing = lacking.length > 0 ? lacking.map((file) => basename(file)) : recorded;
+  return `the project was released from ${missing.map(printable).join(" and ")}. This run has other files, and would remove ${removals.join(", ")}. Name all of the project's files`;
 }
 
-/** A project's only file may have been renamed, or have a new name in each release. */
+const hasName = (files: readonly string[], file: string): boolean =>
+  files.some((other) => basename(other) === basename(file));
+
 function isSameApplication({ running, groups }: Situation): boolean {
   const [before, after] = [running ? routesOf(running) : [], routesOf({ TaskGroups: [...groups] })];
   if (before.length > 0) return before.some((route) => after.includes(route));

@@ -29,7 +29,7 @@ export interface ReleaseOptions {
   readonly preservesCounts?: boolean;
   readonly preservesResources?: boolean;
   readonly isNamedAfterDirectory?: boolean;
-  /** The names of the Compose files, without their directories. */
+  /** The absolute paths of the Compose files. */
   readonly files?: readonly string[];
   /** The jobs are from this version of the main job, and not from a file. */
   readonly rollbackTo?: number;
@@ -57,7 +57,7 @@ export interface ProjectState {
   readonly anonymous?: string;
   /** A `StorageRecord`, as JSON. */
   readonly storage?: string;
-  /** The `files` of the last run for all services, as JSON. */
+  /** The `files` of the last run for all services, and those that later runs have added, as JSON. */
   readonly files?: string;
 }
 

@@ -330,8 +330,9 @@ describe("a run", () => {
     }
 
     test.each([
-      ["a forgotten file", ["a.yaml", "prod.yaml"], ["a.yaml"], [SITE], /read prod.yaml.*would remove worker/],
+      ["a forgotten file", ["a.yaml", "prod.yaml"], ["a.yaml"], [SITE], /from prod.yaml.*would remove worker/],
       ["a file with a tool", ["a.yaml"], ["tools.yaml"], ["tool: { image: tool }"], /would remove site, worker/],
+      ["a file of that name", ["/a/a.yaml"], ["/a/tools/a.yaml"], ["tool: { image: tool }"], /from \/a\/a.yaml/],
       ["a file without the site", ["a.yaml"], ["tools.yaml"], [WORKER], /would remove site\./],
     ])("is refused for %s", async (_, recorded, files, services, reason) => {
       expect((await planAfter(recorded, files, services)).refusal).toMatch(reason);
@@ -342,6 +343,7 @@ describe("a run", () => {
     test.each([
       ["removes nothing", ["a.yaml", "prod.yaml"], ["a.yaml"], [SITE, WORKER]],
       ["adds a file", ["a.yaml"], ["a.yaml", "prod.yaml"], [SITE]],
+      ["is in another checkout", ["/ci/a.yaml", "/ci/prod.yaml"], ["/me/a.yaml", "/me/prod.yaml"], [SITE]],
       ["has renamed the only file", ["v1.yaml"], ["v2.yaml"], [SITE]],
       ["follows a release without that record", [], ["tools.yaml"], [WORKER]],
     ])("goes on if it %s", async (_, recorded, files, services) => {

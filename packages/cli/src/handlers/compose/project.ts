@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import { basename, dirname, relative, resolve } from "node:path";
+import { dirname, relative, resolve } from "node:path";
 
 import type { RowOf } from "@steppe/api";
 import {
@@ -78,7 +78,7 @@ export class Project {
       if (existsSync(override) && !named.includes(resolve(override)))
         invocation.note(`Warning: ${override} is not read. To use it, name it after ${file}.`);
     const { isNamedAfterDirectory } = this.#loaded;
-    this.#options = { ...optionsOf(invocation), isNamedAfterDirectory, files: named.map((each) => basename(each)) };
+    this.#options = { ...optionsOf(invocation), isNamedAfterDirectory, files: named };
     this.name = this.#loaded.project.name;
     this.namespace = api.namespace ??= "default";
   }
