@@ -63,8 +63,14 @@ export interface ReleasedProject {
   readonly services: readonly ReleasedService[];
 }
 
-/** `changes`: the command stops or replaces services. @throws if the namespace has no such project */
-export async function findReleased(invocation: Invocation, { changes = false } = {}): Promise<ReleasedProject> {
+/**
+ * `changes`: the command stops or replaces services. `isFromCompose`: Docker Compose has it too.
+ * @throws if the namespace has no such project
+ */
+export async function findReleased(
+  invocation: Invocation,
+  { changes = false, isFromCompose = true } = {},
+): Promise<ReleasedProject> {
   const { api } = invocation;
   const { name, options } = identify(invocation);
   api.namespace ??= "default";
@@ -77,7 +83,7 @@ export async function findReleased(invocation: Invocation, { changes = false } =
   const released = rows.filter((row) => isReleasedJob(row, name));
   const jobs = await Promise.all(released.map(({ ID }) => api.request("getJob", { id: ID })));
   const project = { name, rows, services: jobs.flatMap(servicesOf) };
-  if (changes && options) refuseOtherProject(project, options);
+  if (changes && options) refuseOtherProject(project, options, isFromCompose);
   return project;
 }
 
@@ -85,12 +91,12 @@ export async function findReleased(invocation: Invocation, { changes = false } =
  * Many directories are called `app` or `deploy`, and colleagues share a namespace. And Docker Compose acts only on the
  * services of the files, so a caller who names a file with a tool does not mean the site.
  */
-function refuseOtherProject(project: ReleasedProject, options: LoadOptions): void {
+function refuseOtherProject(project: ReleasedProject, options: LoadOptions, isFromCompose: boolean): void {
   const { removed, isNamedAfterDirectory } = compareWithFile(project, options);
   const lacksSite =
     removed.length === project.services.length ||
     routesOf({ TaskGroups: removed.map(({ group }) => group) }).length > 0;
-  if (removed.length === 0 || !(isNamedAfterDirectory || lacksSite)) return;
+  if (removed.length === 0 || !(isNamedAfterDirectory || (isFromCompose && lacksSite))) return;
   const [name, others] = [project.name, removed.map(({ task }) => task.Name).join(", ")];
   const reason = `the project "${name}" has services that ${options.file} lacks (${others}), and this command acts on all. If that is intended, give -project-name ${name} and no file`;
   throw errors.invalid({ reason });
