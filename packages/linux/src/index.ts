@@ -46,6 +46,7 @@ export {
   mayLeadSession,
   parseProcessStat,
   type ProcessIdentity,
+  type ProcessStat,
   readProcessStat,
 } from "./process-stat.js";
 export { listPids, ProcessTable, type ProcessUsage } from "./process-table.js";

@@ -17,7 +17,10 @@ export function parseProcessStat(line: string):
   | (ProcessIdentity & {
       state: string;
       parent: number;
+      group: number;
       session: number;
+      /** The process group that has its terminal, or -1. */
+      foregroundGroup: number;
       userTicks: number;
       systemTicks: number;
     })
@@ -35,7 +38,9 @@ export function parseProcessStat(line: string):
     startTicks,
     state: fields[0] ?? "",
     parent: Number(fields[1]),
+    group: Number(fields[2]),
     session: Number(fields[3]),
+    foregroundGroup: Number(fields[5]),
     userTicks: Number(fields[11]),
     systemTicks: Number(fields[12]),
   };

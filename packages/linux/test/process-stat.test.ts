@@ -10,6 +10,8 @@ test("names with spaces and parentheses do not shift the fields", () => {
   expect(parseProcessStat(line)).toEqual({
     pid: 42,
     parent: 1,
+    group: 42,
+    foregroundGroup: -1,
     session: 42,
     startTicks: 98190,
     state: "S",

@@ -8,6 +8,7 @@ import { BACKUP_PROGRAMS } from "../../support/machines/software.js";
 import { HEARTBEAT_GRACE, PATIENT_RAFT } from "../../support/machines/timing.js";
 import { sectionOf, typeBlock } from "../../support/manual/blocks.js";
 import { missingPrograms, unlessMissing } from "../../support/prerequisite.js";
+import { until } from "../../support/until.js";
 
 /** What the commands for the old machine leave. */
 const OLD_MACHINE = `docker run -d --name old -e POSTGRES_PASSWORD=old --network none postgres:15
@@ -50,6 +51,17 @@ unlessMissing(missingForMachines ?? missingForImages ?? missingPrograms("restic"
     await follow("Move in from Docker Compose");
     await expectOldRow();
     expect(await type("steppe compose exec -T worker stat -c '%u %s' /uploads/first")).toBe("1234 8\n");
+  });
+
+  test("an interrupted dump ends, and does not crash the database", async () => {
+    const isSleeping = async () => (await type("steppe compose exec -T db ps")).includes("pg_sleep");
+    await type(`systemd-run --unit=dump --setenv=HOME=/root steppe compose exec -p shop -T db \\
+      sh -c "psql -U postgres -c 'SELECT pg_sleep(600)' | gzip"`);
+    await until(isSleeping, "the dump to start");
+    await type("systemctl stop dump");
+    await until(async () => !(await isSleeping()), "the dump to end");
+    await expectOldRow();
+    expect(await type("steppe compose logs db")).not.toContain("terminated by signal");
   });
 
   test("keeps its rows in a new major version", async () => {

@@ -1,8 +1,11 @@
+import { readFile } from "node:fs/promises";
+
 import { inBackground, sleep, systemClock } from "@steppe/shared";
 
 import type { ExecProcess, ExecRequest } from "../contract/driver.js";
 import type { Engine } from "../engine/engine.js";
 import { openStreams } from "./container-streams.js";
+import { killExec } from "./exec-kill.js";
 
 interface ExecState {
   readonly Running: boolean;
@@ -50,7 +53,11 @@ export async function startContainerExec(
     resize: async ({ height, width }) => {
       await engine.json({ method: "POST", path: `/exec/${id}/resize?h=${height}&w=${width}` });
     },
-    kill: () => inBackground(killCommand(inspect, containerId).finally(() => socket.destroy())),
+    kill: () => {
+      // It fails if the command, its container or the engine has exited meanwhile.
+      const killed = killCommand(engine, containerId, inspect).catch(() => undefined);
+      inBackground(killed.then(() => socket.destroy()));
+    },
   };
 }
 
@@ -64,17 +71,11 @@ async function exitCode(inspect: () => Promise<ExecState>): Promise<number> {
   return UNKNOWN_EXIT;
 }
 
-/** The engine's API cannot kill an exec process, so this signals it directly. That works only with a local engine. */
-async function killCommand(inspect: () => Promise<ExecState>, containerId: string): Promise<void> {
-  const { readFile } = await import("node:fs/promises");
-  const state = await inspect().catch(() => undefined);
-  if (state === undefined || !state.Running || state.Pid <= 0) return;
-  const groups = await readFile(`/proc/${state.Pid}/cgroup`, "utf8").catch(() => "");
+async function killCommand(engine: Engine, containerId: string, inspect: () => Promise<ExecState>): Promise<void> {
+  const state = await inspect();
+  if (!state.Running || state.Pid <= 0) return;
   // The PID may be from a remote engine or may have been reused, so check that it is in the container.
-  if (!groups.includes(containerId)) return;
-  try {
-    process.kill(state.Pid, "SIGKILL");
-  } catch {
-    // The process has already exited.
-  }
+  if (!(await readFile(`/proc/${state.Pid}/cgroup`, "utf8")).includes(containerId)) return;
+  const container = await engine.json<{ State: { Pid: number } }>({ path: `/containers/${containerId}/json` });
+  await killExec(state.Pid, container.State.Pid);
 }
