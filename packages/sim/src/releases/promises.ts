@@ -121,6 +121,8 @@ export class ReleasePromises {
           story.broken("a service that the file names is never removed", `the job has lost ${name}`);
       }
     }
+    // A service that a rollback has removed is new when a later release adds it again.
+    for (const name of this.#haveServed) if (!groups.some(({ Name }) => Name === name)) this.#haveServed.delete(name);
   }
 
   onTick(): void {
