@@ -40,11 +40,14 @@ async function endChildrenFirst(command: ProcessStat): Promise<void> {
     const members = await descendantsOf(command);
     if (members.length === 0) return;
     const leaves = members.filter(({ hasChildren }) => !hasChildren);
-    for (const parent of round === 0 ? [command, ...members.filter(({ hasChildren }) => hasChildren)] : [])
-      if (await defersInterrupt(parent.pid)) send([parent], "SIGINT");
+    if (round === 0) await interruptShells([command, ...members.filter(({ hasChildren }) => hasChildren)]);
     send(leaves, round < GRACE_ROUNDS ? "SIGINT" : "SIGKILL");
     await sleep(systemClock, ROUND_MS);
   }
+}
+
+async function interruptShells(parents: readonly ProcessStat[]): Promise<void> {
+  for (const parent of parents) if (await defersInterrupt(parent.pid)) send([parent], "SIGINT");
 }
 
 /** A shell that catches SIGINT waits for its children, and then runs no further command. Dash's subshells do not. */
