@@ -38,10 +38,10 @@ export function requireFiles(invocation: Invocation): readonly string[] {
   throw errors.invalid({ reason: "no compose.yaml is in this directory or above it: go to the project, or add -file" });
 }
 
-function identify(invocation: Invocation): { name: string; options?: LoadOptions } {
+function identify(invocation: Invocation, changes: boolean): { name: string; options?: LoadOptions } {
   const given = invocation.flags.text("project-name") ?? (process.env["COMPOSE_PROJECT_NAME"] || undefined);
   if (given === "") throw errors.emptyArgument();
-  if (given !== undefined && !invocation.flags.has("file")) return { name: given };
+  if (given !== undefined && !(changes && invocation.flags.has("file"))) return { name: given };
   const options = loadOptionsOf(invocation.with(requireFiles(invocation)));
   if (given !== undefined) return { name: given, options };
   const { name, problems } = loadProjectName(options);
@@ -72,7 +72,7 @@ export async function findReleased(
   { changes = false, isFromCompose = true } = {},
 ): Promise<ReleasedProject> {
   const { api } = invocation;
-  const { name, options } = identify(invocation);
+  const { name, options } = identify(invocation, changes);
   api.namespace ??= "default";
   if (api.namespace === "*") throw errors.invalid({ reason: "a project is in one namespace: name it with -namespace" });
   const rows = (await jobsNear(api, name)).filter((row) => projectOf(row) === name);
