@@ -63,6 +63,16 @@ async function composeProjects({ steppe, cluster }: Stage): Promise<void> {
   await steppe.ok("compose up -p night -f side.yaml tool");
   await steppe.fails(up, "released from side.yaml");
   await steppe.ok(`${up} -allow missing-file`);
+  for (const checkout of ["ci", "laptop"]) {
+    for (const folder of [".git", "tools"]) mkdirSync(`${checkout}/${folder}`, { recursive: true });
+    const tool = (name: string) => `${name}: { image: a, x-schedule: '0 0 29 2 *' }`;
+    writeFileSync(`${checkout}/compose.yaml`, `services: { ${tool("one")}, ${tool(checkout)} }`);
+    writeFileSync(`${checkout}/tools/compose.yaml`, `services: { ${tool("one")} }`);
+  }
+  await steppe.ok("compose up -p tidy -f ci/compose.yaml");
+  await steppe.fails("compose up -p tidy -f laptop/tools/compose.yaml", "released from compose.yaml.");
+  await steppe.shows("compose up -p tidy -f laptop/compose.yaml", 'removes them: the job "tidy-ci-schedule"');
+  await steppe.ok("job stop -purge -detach tidy");
   writeFileSync("both.env", "STAGE=test\nCOMPOSE_FILE=nightly.yaml:needs.yaml");
   expect((await steppe.run("job validate -env-file both.env nightly.yaml")).err).toContain("needs.yaml is not read");
   await steppe.fails("compose run -p night -allow all report", "-allow needs shared-data");
@@ -236,6 +246,14 @@ async function composeDown({ steppe, cluster }: Stage): Promise<void> {
       `compose down ${flags} -f tools.yaml`,
       "that tools.yaml lacks (web), and this command acts on all",
     );
+  process.env.COMPOSE_FILE = "tools.yaml";
+  try {
+    for (const verb of ["down", "restart"])
+      await steppe.fails(`compose ${verb} -p blog`, /tools.yaml lacks \(web\).*also not in COMPOSE_FILE/);
+    await steppe.fails("compose restart -p blog app", 'no service "app"');
+  } finally {
+    delete process.env.COMPOSE_FILE;
+  }
   const TaskGroups = [{ Name: "g", Tasks: [{ Name: "t", Driver: "raw_exec", Config: { command: "true" } }] }];
   const schedule = { Type: "batch", Meta: { compose_project: "blog" }, Periodic: { Spec: "0 0 29 2 *" }, TaskGroups };
   const ids = ["blog-nightly", "blog-paused"];

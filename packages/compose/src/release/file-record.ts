@@ -1,6 +1,6 @@
 // A run removes what its files lack, where Docker Compose leaves it running. So a forgotten `-f`, or a second file
 // with a tool, would take services down. The paths of the last run's files tell that from an edit of a file.
-import { basename } from "node:path";
+import { basename, dirname, isAbsolute, join, sep } from "node:path";
 
 import { routesOf } from "@steppe/structs";
 
@@ -22,13 +22,25 @@ export const recordFiles: Stage = ({ wanted, observed: { state } }) => {
 export function missingFile(situation: Situation, removals: readonly string[]): string | undefined {
   const { files } = situation.wanted.options;
   const recorded = recordedFiles(situation.observed.state);
-  if (!files || removals.length === 0 || recorded.every((file) => files.includes(file))) return undefined;
+  if (!files || removals.length === 0) return undefined;
+  const effect = `would remove ${removals.join(", ")}. Name all of the project's files`;
+  // 0.2.0 has recorded nothing, and has read only one file.
+  if (recorded.length === 0)
+    return isSameApplication(situation) ? undefined : `this run does not keep the project's site, and ${effect}`;
+  if (recorded.every((file) => files.includes(file))) return undefined;
   const lacking = recorded.filter((file) => !hasName(files, file));
   // Each colleague and pipeline has another directory, and a project's only file can have a new name in each release.
-  const mayHaveMoved = lacking.length === 0 || recorded.length === 1;
+  const mayHaveMoved = (lacking.length === 0 || recorded.length === 1) && !areInOneTree(recorded[0], files[0]);
   if (mayHaveMoved && isSameApplication(situation)) return undefined;
-  const missing = lacking.length > 0 ? lacking.map((file) => basename(file)) : recorded;
-  return `the project was released from ${missing.map(printable).join(" and ")}. This run has other files, and would remove ${removals.join(", ")}. Name all of the project's files`;
+  const missing =
+    lacking.length > 0 ? lacking.map((file) => basename(file)) : recorded.filter((file) => !files.includes(file));
+  return `the project was released from ${missing.map(printable).join(" and ")}. This run has other files, and ${effect}`;
+}
+
+/** Two paths in a repository name two files. So do two in nested directories: no checkout is inside another. */
+function areInOneTree(one = "", other = ""): boolean {
+  const isBelow = (file: string, above: string): boolean => dirname(file).startsWith(join(dirname(above), sep));
+  return (!isAbsolute(one) && !isAbsolute(other)) || isBelow(one, other) || isBelow(other, one);
 }
 
 const hasName = (files: readonly string[], file: string): boolean =>

@@ -29,7 +29,7 @@ export interface ReleaseOptions {
   readonly preservesCounts?: boolean;
   readonly preservesResources?: boolean;
   readonly isNamedAfterDirectory?: boolean;
-  /** The absolute paths of the Compose files. */
+  /** The paths of the Compose files: from the top of their Git checkout, or absolute if they are in none. */
   readonly files?: readonly string[];
   /** The jobs are from this version of the main job, and not from a file. */
   readonly rollbackTo?: number;

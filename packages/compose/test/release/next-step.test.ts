@@ -333,7 +333,18 @@ describe("a run", () => {
       ["a forgotten file", ["a.yaml", "prod.yaml"], ["a.yaml"], [SITE], /from prod.yaml.*would remove worker/],
       ["a file with a tool", ["a.yaml"], ["tools.yaml"], ["tool: { image: tool }"], /would remove site, worker/],
       ["a file of that name", ["/a/a.yaml"], ["/a/tools/a.yaml"], ["tool: { image: tool }"], /from \/a\/a.yaml/],
-      ["a file without the site", ["a.yaml"], ["tools.yaml"], [WORKER], /would remove site\./],
+      ["a file without the site", ["/a.yaml"], ["/tools.yaml"], [WORKER], /would remove site\./],
+      ["a file with the site, in the repository", ["a.yaml"], ["web.yaml"], [SITE], /from a.yaml.*remove worker/],
+      ["that file in a folder of the repository", ["a.yaml"], ["web/a.yaml"], [SITE], /from a.yaml.*remove worker/],
+      ["that file in a folder below", ["/a/a.yaml"], ["/a/web/a.yaml"], [SITE], /from \/a\/a.yaml.*remove worker/],
+      ["that file in a folder above", ["/a/prod/a.yaml"], ["/a/a.yaml"], [SITE], /remove worker/],
+      [
+        "a file without the site, after 0.2.0",
+        [],
+        ["tools.yaml"],
+        [WORKER],
+        /not keep the project's site.*remove site/,
+      ],
     ])("is refused for %s", async (_, recorded, files, services, reason) => {
       expect((await planAfter(recorded, files, services)).refusal).toMatch(reason);
       const allowed = await planAfter(recorded, files, services, ["missing-file"]);
@@ -344,8 +355,10 @@ describe("a run", () => {
       ["removes nothing", ["a.yaml", "prod.yaml"], ["a.yaml"], [SITE, WORKER]],
       ["adds a file", ["a.yaml"], ["a.yaml", "prod.yaml"], [SITE]],
       ["is in another checkout", ["/ci/a.yaml", "/ci/prod.yaml"], ["/me/a.yaml", "/me/prod.yaml"], [SITE]],
-      ["has renamed the only file", ["v1.yaml"], ["v2.yaml"], [SITE]],
-      ["follows a release without that record", [], ["tools.yaml"], [WORKER]],
+      ["has renamed the only file", ["/a/v1.yaml"], ["/a/v2.yaml"], [SITE]],
+      ["is in a copy of the repository", ["a.yaml"], ["/tmp/copy/a.yaml"], [SITE]],
+      ["is in a folder with a longer name", ["/shop/a.yaml"], ["/shop-2/a.yaml"], [SITE]],
+      ["keeps the site of a release without that record", [], ["a.yaml"], [SITE]],
     ])("goes on if it %s", async (_, recorded, files, services) => {
       expect((await planAfter(recorded, files, services)).refusal).toBeUndefined();
     });

@@ -10,7 +10,7 @@ import {
   loadProjectName,
   taskNameOf,
 } from "@steppe/compose";
-import { type Job, nameIndex, routesOf, type Task, type TaskGroup } from "@steppe/structs";
+import { type Job, nameIndex, type Task, type TaskGroup } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
@@ -38,10 +38,11 @@ export function requireFiles(invocation: Invocation): readonly string[] {
   throw errors.invalid({ reason: "no compose.yaml is in this directory or above it: go to the project, or add -file" });
 }
 
-function identify(invocation: Invocation, changes: boolean): { name: string; options?: LoadOptions } {
+function identify(invocation: Invocation, changesAll: boolean): { name: string; options?: LoadOptions } {
   const given = invocation.flags.text("project-name") ?? (process.env["COMPOSE_PROJECT_NAME"] || undefined);
   if (given === "") throw errors.emptyArgument();
-  if (given !== undefined && !(changes && invocation.flags.has("file"))) return { name: given };
+  const namesFile = invocation.flags.has("file") || Boolean(process.env["COMPOSE_FILE"]);
+  if (given !== undefined && !(changesAll && namesFile)) return { name: given };
   const options = loadOptionsOf(invocation.with(requireFiles(invocation)));
   if (given !== undefined) return { name: given, options };
   const { name, problems } = loadProjectName(options);
@@ -64,15 +65,15 @@ export interface ReleasedProject {
 }
 
 /**
- * `changes`: the command stops or replaces services. `isFromCompose`: Docker Compose has it too.
+ * `changes`: the command stops or replaces services. With `all`, Docker Compose would change only those of the files.
  * @throws if the namespace has no such project
  */
 export async function findReleased(
   invocation: Invocation,
-  { changes = false, isFromCompose = true } = {},
+  { changes }: { changes?: "some" | "all" } = {},
 ): Promise<ReleasedProject> {
   const { api } = invocation;
-  const { name, options } = identify(invocation, changes);
+  const { name, options } = identify(invocation, changes === "all");
   api.namespace ??= "default";
   if (api.namespace === "*") throw errors.invalid({ reason: "a project is in one namespace: name it with -namespace" });
   const rows = (await jobsNear(api, name)).filter((row) => projectOf(row) === name);
@@ -83,7 +84,7 @@ export async function findReleased(
   const released = rows.filter((row) => isReleasedJob(row, name));
   const jobs = await Promise.all(released.map(({ ID }) => api.request("getJob", { id: ID })));
   const project = { name, rows, services: jobs.flatMap(servicesOf) };
-  if (changes && options) refuseOtherProject(project, options, isFromCompose);
+  if (changes && options) refuseOtherProject(project, options, changes === "all");
   return project;
 }
 
@@ -91,14 +92,12 @@ export async function findReleased(
  * Many directories are called `app` or `deploy`, and colleagues share a namespace. And Docker Compose acts only on the
  * services of the files, so a caller who names a file with a tool does not mean the site.
  */
-function refuseOtherProject(project: ReleasedProject, options: LoadOptions, isFromCompose: boolean): void {
+function refuseOtherProject(project: ReleasedProject, options: LoadOptions, changesAll: boolean): void {
   const { removed, isNamedAfterDirectory } = compareWithFile(project, options);
-  const lacksSite =
-    removed.length === project.services.length ||
-    routesOf({ TaskGroups: removed.map(({ group }) => group) }).length > 0;
-  if (removed.length === 0 || !(isNamedAfterDirectory || (isFromCompose && lacksSite))) return;
+  if (removed.length === 0 || !(isNamedAfterDirectory || changesAll)) return;
   const [name, others] = [project.name, removed.map(({ task }) => task.Name).join(", ")];
-  const reason = `the project "${name}" has services that ${options.file} lacks (${others}), and this command acts on all. If that is intended, give -project-name ${name} and no file`;
+  const risk = changesAll ? "and this command acts on all" : "so the file may be another project's";
+  const reason = `the project "${name}" has services that ${options.file} lacks (${others}), ${risk}. If that is intended, give -project-name ${name} and no file${process.env["COMPOSE_FILE"] ? ", also not in COMPOSE_FILE" : ""}`;
   throw errors.invalid({ reason });
 }
 

@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import { dirname, relative, resolve } from "node:path";
+import { dirname, join, relative, resolve } from "node:path";
 
 import type { RowOf } from "@steppe/api";
 import {
@@ -78,7 +78,7 @@ export class Project {
       if (existsSync(override) && !named.includes(resolve(override)))
         invocation.note(`Warning: ${override} is not read. To use it, name it after ${file}.`);
     const { isNamedAfterDirectory } = this.#loaded;
-    this.#options = { ...optionsOf(invocation), isNamedAfterDirectory, files: named };
+    this.#options = { ...optionsOf(invocation), isNamedAfterDirectory, files: named.map(pathInRepository) };
     this.name = this.#loaded.project.name;
     this.namespace = api.namespace ??= "default";
   }
@@ -156,6 +156,14 @@ export class Project {
       allowsUnlimitedMemory: this.#allowsUnlimitedMemory,
     };
     return translateProject(withBuiltImages(this.#loaded, this.built), this.directory, target);
+  }
+}
+
+/** The path from the top of the file's Git checkout, which is the same for every colleague. Outside one, it stays. */
+function pathInRepository(file: string): string {
+  for (let directory = dirname(file); ; directory = dirname(directory)) {
+    if (existsSync(join(directory, ".git"))) return relative(directory, file);
+    if (directory === dirname(directory)) return file;
   }
 }
 

@@ -103,7 +103,7 @@ export async function rollBack(invocation: Invocation): Promise<number> {
     throw errors.usage({ expected: "a number from `steppe compose releases`", command: "steppe compose rollback" });
   const value = flags.list("allow").find((risk) => !RISKS.includes(risk));
   if (value !== undefined) throw errors.flagValue({ flag: "allow", expected: RISKS.join(" or "), value });
-  const project = mainJobOf(await findReleased(invocation, { changes: true, isFromCompose: false }));
+  const project = mainJobOf(await findReleased(invocation, { changes: "some" }));
   if (flags.switch("dry-run")) return returnToRelease(invocation, project);
   return runRelease(invocation, project, (run) => returnToRelease(invocation, project, run));
 }

@@ -39,7 +39,7 @@ export function up(invocation: Invocation): Promise<number> {
 }
 
 export async function down(invocation: Invocation): Promise<number> {
-  return stopJob(invocation.with([(await findReleased(invocation, { changes: true })).name]));
+  return stopJob(invocation.with([(await findReleased(invocation, { changes: "all" })).name]));
 }
 
 export async function logs(invocation: Invocation): Promise<number> {
@@ -125,7 +125,7 @@ export async function exec(invocation: Invocation): Promise<number> {
 }
 
 export async function restart(invocation: Invocation): Promise<number> {
-  const project = await findReleased(invocation, { changes: true });
+  const project = await findReleased(invocation, { changes: invocation.args.length > 0 ? "some" : "all" });
   const named = [...new Set(invocation.args)].map((name) => requireLasting(project, name));
   const depthOf = ({ job, group }: ReleasedService): number => dependencyDepths(job)(group.Name);
   const tasks = named.sort((a, b) => depthOf(a) - depthOf(b)).map(({ task }) => task.Name);
