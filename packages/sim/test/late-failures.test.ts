@@ -13,12 +13,14 @@ const currentVersion = ({ site }: Team) => site.view.get("jobs", "default\0shop"
 const webSettings = ({ site }: Team) =>
   site.processes.flatMap(({ group, env, isServing }) => (group === "web" && isServing ? env.SETTING : []));
 
-test("a release that is reverted after its deployment has succeeded has a failed deployment", () =>
+test.each([0, 2])("a release that is reverted after its success has a failed deployment: %d lost requests", (lost) =>
   withTeam(async (team) => {
     const { site } = team;
     await release(team, FIRST_FILE);
     const version = currentVersion(team) + 1;
-    const running = release(team, SECOND);
+    const running = team.command.run(SECOND, ({ kind }, isAfter) => {
+      if (kind === "failDeployment" && !isAfter && lost-- > 0) throw new Error("No cluster leader");
+    });
     while (deploymentOf(team, version)?.Status !== "successful") await site.sleep(5);
     while (currentVersion(team) === version) {
       for (const each of site.processes.filter(({ env }) => env.SETTING === "1"))
@@ -28,10 +30,12 @@ test("a release that is reverted after its deployment has succeeded has a failed
     expect(await running).toBe(1);
     expect(deploymentOf(team, version)).toMatchObject({
       Status: "failed",
-      StatusDescription: "Deployment marked as failed - rolling back to the services that ran before",
+      StatusDescription:
+        "Deployment marked as failed: web keeps crashing - rolling back to the services that ran before",
     });
     expect(webSettings(team)).toEqual(["0", "0"]);
-  }));
+  }),
+);
 
 const withPause = (file: ProjectFile): ProjectFile => ({
   services: file.services.map((each) => (each.role === "web" ? { ...each, failureAction: "pause" } : each)),

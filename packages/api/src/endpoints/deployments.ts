@@ -50,7 +50,7 @@ export const deploymentEndpoints = defineEndpoints({
     body: "optional",
     bodySchema: DeploymentRequestSchema,
     responseSchema: DeploymentUpdateResponseSchema,
-    summary: "Fails a deployment. `auto_revert` applies.",
+    summary: "Fails a deployment. `auto_revert` applies. Its description gets the `Reason`.",
   },
   pauseDeployment: {
     method: "PUT",

@@ -137,7 +137,7 @@ export type Step =
   /** Keeps the current version of a batch job from the garbage collector. */
   | { readonly kind: "keepRecord"; readonly jobID: string }
   | { readonly kind: "promote"; readonly deploymentID: string; readonly groups: string[] }
-  | { readonly kind: "failDeployment"; readonly deploymentID: string }
+  | { readonly kind: "failDeployment"; readonly deploymentID: string; readonly reason: string }
   | { readonly kind: "markUnstable"; readonly jobID: string; readonly version: number }
   /** `onlyStops`: a launch of the job still runs, and needs its variables. */
   | { readonly kind: "purge"; readonly jobID: string; readonly onlyStops: boolean; readonly summary: string }
@@ -148,11 +148,13 @@ export type Step =
    */
   | { readonly kind: "end"; readonly code: number; readonly unreleased?: string };
 
-/** The response to the step before. It is empty if that was no `dryRun` or `register`, or if its outcome is unknown. */
+/** The response to the step before. It is empty for the other kinds of step, and if the outcome is unknown. */
 export interface Response {
   readonly dryRun?: DryRun;
   /** The `JobModifyIndex` after a registration. */
   readonly registeredIndex?: number;
+  /** The servers have accepted or refused a `failDeployment`. */
+  readonly hasFailedDeployment?: boolean;
 }
 
 export interface DryRun {

@@ -9,6 +9,7 @@ import { lastWorking, revertedGroups, versionsUpTo } from "./history.js";
 import type { ObservedJob, Step } from "./model.js";
 import { followsFailure, takesFrom } from "./releases.js";
 import { type Correction, correctionOf, isDue } from "./resumption.js";
+import type { Situation } from "./situation.js";
 import { CORRECTION_ADVICE, obstacleOf, REVERT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
 
 const awayCopyOf = ({ allocations }: ObservedJob): AllocListStub | undefined =>
@@ -49,9 +50,10 @@ export function provenGroups(main: ObservedJob, failed: Job, next: readonly Task
 }
 
 /** The servers revert a version when its deployment fails. `registration` is for older ones, or a refusal. */
-export function followRevert(watch: Watch, failed: Job, registration: Registration): Step {
+export function followRevert(watch: Situation, failed: Job, registration: Registration): Step {
   const { main, own } = watch;
   const failure = must(own.failure, "the version has been given up");
+  if (watch.response.hasFailedDeployment) failure.hasFailedDeployment = true;
   const current = must(main.versions[0], "the failed version exists");
   if (current !== failed) return followSuccessor(watch, failed, current, registration);
   // Its deployment has succeeded in the meantime. A later revert or rollback must not choose this version.
@@ -62,10 +64,8 @@ export function followRevert(watch: Watch, failed: Job, registration: Registrati
   }
   const deployment = deploymentOf(main, failed);
   // The deployment must not go on saying that the release has succeeded, also if nothing is reverted.
-  if (failed.ComposeRelease && deployment?.Status === "successful" && !failure.hasFailedDeployment) {
-    failure.hasFailedDeployment = true;
-    return { kind: "failDeployment", deploymentID: deployment.ID };
-  }
+  if (failed.ComposeRelease && deployment?.Status === "successful" && !failure.hasFailedDeployment)
+    return { kind: "failDeployment", deploymentID: deployment.ID, reason: failure.reason };
   const haveServersDecided = Boolean(failed.ComposeRelease) && deployment?.Status === "failed";
   // The versions were read before the deployment, so only the next observation is sure to have the servers' revert.
   if (haveServersDecided && watch.lastedMs("decided", true) === 0) return WAIT;
@@ -77,8 +77,7 @@ export function followRevert(watch: Watch, failed: Job, registration: Registrati
       failure.promoted = deployment.ID;
       return { kind: "promote", deploymentID: deployment.ID, groups: revert.proven };
     }
-    failure.hasFailedDeployment = true;
-    return { kind: "failDeployment", deploymentID: deployment.ID };
+    return { kind: "failDeployment", deploymentID: deployment.ID, reason: failure.reason };
   }
   return registration(revert.groups);
 }

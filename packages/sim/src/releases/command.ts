@@ -20,7 +20,7 @@ import {
   type Variable,
   type Wanted,
 } from "@steppe/compose";
-import { errorMessage } from "@steppe/shared";
+import { errorMessage, SteppeError } from "@steppe/shared";
 import type { Job } from "@steppe/structs";
 
 import type { Site } from "./site.js";
@@ -170,9 +170,13 @@ export class ReleaseCommand {
         await site.request("PUT", `/v1/deployment/promote/${step.deploymentID}`, body);
         break;
       }
-      case "failDeployment":
-        await site.request("PUT", `/v1/deployment/fail/${step.deploymentID}`, { DeploymentID: step.deploymentID });
-        break;
+      case "failDeployment": {
+        const body = { DeploymentID: step.deploymentID, Reason: step.reason };
+        await site.request("PUT", `/v1/deployment/fail/${step.deploymentID}`, body).catch((error: unknown) => {
+          if (!(error instanceof SteppeError) || error.status >= 500) throw error;
+        });
+        return { hasFailedDeployment: true };
+      }
       case "markUnstable": {
         const body = { JobID: step.jobID, JobVersion: step.version, Stable: false };
         await site.request("PUT", `/v1/job/${step.jobID}/stable`, body);

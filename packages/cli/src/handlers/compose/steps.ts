@@ -95,8 +95,11 @@ export class Steps {
       case "keepRecord":
         return keepFromCollection(invocation, step.jobID);
       case "promote":
-      case "failDeployment":
         return changeDeployment(invocation, step);
+      case "failDeployment":
+        await changeDeployment(invocation, step);
+        this.#response = { hasFailedDeployment: true };
+        return;
       case "markUnstable": {
         const body = { JobID: step.jobID, JobVersion: step.version, Stable: false };
         return void (await invocation.api.request("setJobStability", { id: step.jobID, body }));
@@ -135,7 +138,8 @@ function unreleasedAt(step: Step, wanted: Wanted, observed: Observed): string | 
 async function changeDeployment({ api }: Invocation, step: Extract<Step, { deploymentID: string }>): Promise<void> {
   const { deploymentID: id } = step;
   try {
-    if (step.kind === "failDeployment") await api.request("failDeployment", { id, body: { DeploymentID: id } });
+    if (step.kind === "failDeployment")
+      await api.request("failDeployment", { id, body: { DeploymentID: id, Reason: step.reason } });
     else await api.request("promoteDeployment", { id, body: { DeploymentID: id, Groups: step.groups } });
   } catch (error) {
     if (!(error instanceof StatusError) || isOutage(error)) throw error;

@@ -1,4 +1,4 @@
-import { nowNs } from "@steppe/shared";
+import { escapeControls, nowNs } from "@steppe/shared";
 import { canFailAfterSuccess } from "@steppe/state";
 import {
   decode,
@@ -15,7 +15,14 @@ import {
 import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "../nomad-context.js";
-import { awaitsPromotion, deploymentEvaluation, failDeployment, healthyCanaries, rollbackOf } from "@steppe/leader";
+import {
+  awaitsPromotion,
+  deploymentEvaluation,
+  failDeployment,
+  healthyCanaries,
+  rollbackOf,
+  shortened,
+} from "@steppe/leader";
 import { errors } from "../../errors.js";
 import { requireNamespace } from "../authorization.js";
 import { parseID } from "../ids.js";
@@ -25,7 +32,8 @@ import { writeResult } from "../response-meta.js";
 export const deploymentWriteHandlers = {
   failDeployment: async (context, request) => {
     const deployment = activeDeployment(context, request, "fail");
-    const reason = DeploymentStatusDescription.failedByUser;
+    const { Reason } = decode(DeploymentRequestSchema, request.body ?? {});
+    const reason = `${DeploymentStatusDescription.failedByUser}${Reason ? `: ${shortened(escapeControls(Reason))}` : ""}`;
     const { index, evaluation, version } = await failDeployment(context, deployment, reason);
     return deploymentResponse(index, evaluation, version);
   },

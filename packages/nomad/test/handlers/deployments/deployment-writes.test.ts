@@ -143,6 +143,14 @@ describe("fail", () => {
     expect((await server.get("/v1/job/web")).json).toMatchObject({ Version: 2, Priority: 50 });
   });
 
+  test("records the caller's reason, as short text", async () => {
+    const server = await deployed({}, { AutoRevert: false });
+    await write(server, "fail", { Reason: `web\u001b crashes${"!".repeat(10_000)}` });
+    const { StatusDescription } = await read(server);
+    expect(StatusDescription).toMatch(/^Deployment marked as failed: web\\\w+ crashes!/);
+    expect(StatusDescription.length).toBeLessThan(600);
+  });
+
   test("without auto_revert only ends", async () => {
     const server = await deployed({}, { AutoRevert: false });
     expect((await write(server, "fail")).json).toMatchObject({ RevertedJobVersion: null });

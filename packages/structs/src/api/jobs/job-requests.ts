@@ -1,5 +1,5 @@
 import type { Static } from "@sinclair/typebox";
-import { any, bool, int, list, map, ptr, str, struct, uint } from "../../schema/builders.js";
+import { any, bool, extension, int, list, map, ptr, str, struct, uint } from "../../schema/builders.js";
 
 /** Body of PUT /v1/job/:id/dispatch. `Payload` in base64. */
 export const JobDispatchRequestSchema = struct("JobDispatchRequest", {
@@ -51,5 +51,7 @@ export const DeploymentRequestSchema = struct("DeploymentRequest", {
   Pause: bool(),
   HealthyAllocationIDs: list(str()),
   UnhealthyAllocationIDs: list(str()),
+  /** Why the caller fails the deployment. */
+  Reason: extension(str()),
 });
 export interface DeploymentRequest extends Static<typeof DeploymentRequestSchema> {}
