@@ -14,6 +14,7 @@ export { loginOf } from "./release/logins.js";
 export { asRunRecord } from "./release/one-shots.js";
 export {
   type Decision,
+  type DeploymentStep,
   type DryRun,
   type JobToRegister,
   type Memory,

@@ -148,13 +148,15 @@ export type Step =
    */
   | { readonly kind: "end"; readonly code: number; readonly unreleased?: string };
 
+export type DeploymentStep = Extract<Step, { deploymentID: string }>;
+
 /** The response to the step before. It is empty for the other kinds of step, and if the outcome is unknown. */
 export interface Response {
   readonly dryRun?: DryRun;
   /** The `JobModifyIndex` after a registration. */
   readonly registeredIndex?: number;
-  /** The servers have accepted or refused a `failDeployment`. */
-  readonly hasFailedDeployment?: boolean;
+  /** The servers have accepted or refused this step. */
+  readonly answered?: DeploymentStep;
 }
 
 export interface DryRun {
@@ -201,8 +203,8 @@ export interface StageMemory {
   /** Older servers have ignored the request to revert the followed version. */
   needsCommand?: boolean;
   hasKeptRecord?: boolean;
-  /** The groups whose promotion this run has requested before the servers' own. */
-  promotedEarly?: string[];
+  /** See `Response.answered`. A refused step is not repeated, but one that has met an outage is. */
+  answered?: DeploymentStep[];
   /** The observation of canaries has delayed the stop of old copies, whose room another service may need. */
   hasObservedCanaries?: boolean;
   /** The followed version was not yet stable when this run began to judge it. */
@@ -215,8 +217,8 @@ export interface StageMemory {
   seen?: Record<string, { restarts: number; sinceMs: number }>;
   /** By allocation: its restarts, whether it was healthy since the last, and how many have followed its health. */
   relapses?: Record<string, { restarts: number; wasHealthy: boolean; count: number }>;
-  /** Set once the followed version has been given up. `promoted` is the ID of a deployment. */
-  failure?: { code: number; reason: string; absentNode?: string; promoted?: string; hasFailedDeployment?: boolean };
+  /** Set once the followed version has been given up. */
+  failure?: { code: number; reason: string; absentNode?: string };
 }
 
 export interface Decision {

@@ -81,6 +81,7 @@ export function nextStep(asked: Wanted, observed: Observed, before = START, resp
   const { nowMs } = observed;
   const watchedMs = before.watchedMs + watchedPartMs(nowMs - (before.observedMs ?? nowMs));
   const memory = { ...structuredClone(before), watchedMs, observedMs: nowMs };
+  if (response.answered) (memory.own.answered ??= []).push(response.answered);
   const situation = new Situation(wanted, observed, memory, response);
   const { notes } = situation;
   for (const stage of stagesOf(wanted).slice(memory.stage)) {

@@ -7,9 +7,9 @@ import { hasStoppedDatabase } from "./databases.js";
 import { areSameGroups, imagesOf, isOneWay, isSameGroup, namesOf, withOtherTasks, withOtherValues } from "./groups.js";
 import { lastWorking, revertedGroups, versionsUpTo } from "./history.js";
 import type { ObservedJob, Step } from "./model.js";
+import { promotionOf } from "./promotion.js";
 import { followsFailure, takesFrom } from "./releases.js";
 import { type Correction, correctionOf, isDue } from "./resumption.js";
-import type { Situation } from "./situation.js";
 import { CORRECTION_ADVICE, obstacleOf, REVERT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
 
 const awayCopyOf = ({ allocations }: ObservedJob): AllocListStub | undefined =>
@@ -50,34 +50,31 @@ export function provenGroups(main: ObservedJob, failed: Job, next: readonly Task
 }
 
 /** The servers revert a version when its deployment fails. `registration` is for older ones, or a refusal. */
-export function followRevert(watch: Situation, failed: Job, registration: Registration): Step {
+export function followRevert(watch: Watch, failed: Job, registration: Registration): Step {
   const { main, own } = watch;
   const failure = must(own.failure, "the version has been given up");
-  if (watch.response.hasFailedDeployment) failure.hasFailedDeployment = true;
   const current = must(main.versions[0], "the failed version exists");
   if (current !== failed) return followSuccessor(watch, failed, current, registration);
   // Its deployment has succeeded in the meantime. A later revert or rollback must not choose this version.
   if (failed.Stable) {
     // The servers refuse to fail the deployment of a stable version, so an earlier request has had no effect.
-    failure.hasFailedDeployment = false;
+    own.answered = [];
     return { kind: "markUnstable", jobID: failed.ID, version: failed.Version };
   }
   const deployment = deploymentOf(main, failed);
+  const hasFailedDeployment = own.answered?.some(({ kind }) => kind === "failDeployment");
   // The deployment must not go on saying that the release has succeeded, also if nothing is reverted.
-  if (failed.ComposeRelease && deployment?.Status === "successful" && !failure.hasFailedDeployment)
+  if (failed.ComposeRelease && deployment?.Status === "successful" && !hasFailedDeployment)
     return { kind: "failDeployment", deploymentID: deployment.ID, reason: failure.reason };
   const haveServersDecided = Boolean(failed.ComposeRelease) && deployment?.Status === "failed";
   // The versions were read before the deployment, so only the next observation is sure to have the servers' revert.
   if (haveServersDecided && watch.lastedMs("decided", true) === 0) return WAIT;
   const revert = haveServersDecided ? undefined : revertOf(watch, failed);
   if (revert === undefined) return conclude(watch, failed, failed, `and was not reverted. ${adviceOf(watch)}`);
-  if (deployment && deploymentActive(deployment) && !failure.hasFailedDeployment) {
+  if (deployment && deploymentActive(deployment) && !hasFailedDeployment) {
     // Servers that revert also promote. An earlier promotion would stop the old copies, by whose health they decide.
-    if (!failed.ComposeRelease && revert.proven.length > 0 && failure.promoted !== deployment.ID) {
-      failure.promoted = deployment.ID;
-      return { kind: "promote", deploymentID: deployment.ID, groups: revert.proven };
-    }
-    return { kind: "failDeployment", deploymentID: deployment.ID, reason: failure.reason };
+    const promotion = failed.ComposeRelease ? undefined : promotionOf(watch, deployment.ID, revert.proven);
+    return promotion ?? { kind: "failDeployment", deploymentID: deployment.ID, reason: failure.reason };
   }
   return registration(revert.groups);
 }
@@ -153,15 +150,11 @@ function followSuccessor(watch: Watch, failed: Job, current: Job, registration: 
 }
 
 function correct(watch: Watch, current: Job, { groups, reason }: Correction, registration: Registration): Step {
-  const { main, own } = watch;
-  const failure = must(own.failure, "the version has been given up");
+  const { main } = watch;
   watch.showProgress("correction", reason.replace(/^the/, "The"));
   const deployment = deploymentOf(main, current);
-  const proven = provenGroups(main, current, groups);
-  if (!deployment || !deploymentActive(deployment) || proven.length === 0 || failure.promoted === deployment.ID)
-    return registration(groups);
-  failure.promoted = deployment.ID;
-  return { kind: "promote", deploymentID: deployment.ID, groups: proven };
+  if (!deployment || !deploymentActive(deployment)) return registration(groups);
+  return promotionOf(watch, deployment.ID, provenGroups(main, current, groups)) ?? registration(groups);
 }
 
 /** Names the services that `current` has not taken back, and those that have old values again. */

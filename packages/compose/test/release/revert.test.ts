@@ -239,8 +239,12 @@ describe("the revert of a release that has changed a password", () => {
   test("promotes the canaries that keep their version before it goes forward", () => {
     const prepare = ({ allocations }) => Object.assign(allocations[0], { DeploymentStatus: { Canary: true } });
     const withID = (main) => prepare(main) && Object.assign(main.deployments[0], { ID: "d" });
-    const { step } = look({ web: UNHEALTHY, prepare: withID });
+    const state = { web: UNHEALTHY, prepare: withID };
+    const { step, own } = look(state);
     expect(step).toEqual({ kind: "promote", deploymentID: "d", groups: ["api"] });
+    // The request has met an outage.
+    expect(look({ ...state, own }).step).toEqual(step);
+    expect(look({ ...state, own: { ...own, answered: [step] } }).step.kind).toBe("register");
   });
 
   test("is listed with the services that have kept the new values", () => {

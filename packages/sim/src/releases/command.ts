@@ -165,17 +165,15 @@ export class ReleaseCommand {
       case "createVolume":
         await site.createVolume(step.name, site.storageMachine);
         break;
-      case "promote": {
-        const body = { DeploymentID: step.deploymentID, Groups: step.groups };
-        await site.request("PUT", `/v1/deployment/promote/${step.deploymentID}`, body);
-        break;
-      }
+      case "promote":
       case "failDeployment": {
-        const body = { DeploymentID: step.deploymentID, Reason: step.reason };
-        await site.request("PUT", `/v1/deployment/fail/${step.deploymentID}`, body).catch((error: unknown) => {
+        const [action, fields] =
+          step.kind === "promote" ? ["promote", { Groups: step.groups }] : ["fail", { Reason: step.reason }];
+        const body = { DeploymentID: step.deploymentID, ...fields };
+        await site.request("PUT", `/v1/deployment/${action}/${step.deploymentID}`, body).catch((error: unknown) => {
           if (!(error instanceof SteppeError) || error.status >= 500) throw error;
         });
-        return { hasFailedDeployment: true };
+        return { answered: step };
       }
       case "markUnstable": {
         const body = { JobID: step.jobID, JobVersion: step.version, Stable: false };

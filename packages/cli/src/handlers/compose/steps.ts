@@ -2,6 +2,7 @@
 // the cluster whether it has happened.
 import {
   type Decision,
+  type DeploymentStep,
   jobsOf,
   nextStep,
   type Observed,
@@ -95,10 +96,9 @@ export class Steps {
       case "keepRecord":
         return keepFromCollection(invocation, step.jobID);
       case "promote":
-        return changeDeployment(invocation, step);
       case "failDeployment":
         await changeDeployment(invocation, step);
-        this.#response = { hasFailedDeployment: true };
+        this.#response = { answered: step };
         return;
       case "markUnstable": {
         const body = { JobID: step.jobID, JobVersion: step.version, Stable: false };
@@ -135,7 +135,7 @@ function unreleasedAt(step: Step, wanted: Wanted, observed: Observed): string | 
 }
 
 /** If the servers refuse, the deployment has ended or the token lacks the right. A new version ends it too. */
-async function changeDeployment({ api }: Invocation, step: Extract<Step, { deploymentID: string }>): Promise<void> {
+async function changeDeployment({ api }: Invocation, step: DeploymentStep): Promise<void> {
   const { deploymentID: id } = step;
   try {
     if (step.kind === "failDeployment")
