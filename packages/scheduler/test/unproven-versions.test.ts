@@ -262,6 +262,23 @@ describe.each(["service", "system"])("a revert of a %s job with canaries", (type
   });
 });
 
+test.each(["failed", "paused"])("a rejected copy's replacement needs no update after a revert that is %s", (status) => {
+  const ReschedulePolicy = { Unlimited: true, Attempts: 0, Delay: 5e9, DelayFunction: "constant" };
+  const cluster = new Cluster({ count: 2, group: { Update: { MaxParallel: 2 }, ReschedulePolicy } }, 3);
+  cluster.release("b");
+  cluster.setDeployment("failed");
+  cluster.release("a", { count: 2, group: { Update: { MaxParallel: 1 }, ReschedulePolicy } });
+  cluster.setDeployment(status);
+  cluster.report(
+    cluster.live().find(({ Job }) => Job.Version === 1),
+    "failed",
+    false,
+  );
+  cluster.nowMs += 10_000;
+  cluster.evaluateJob();
+  expect(cluster.live().map(({ Job }) => Job.Version)).toEqual([2, 2]);
+});
+
 test("a lower count without canaries outlasts its failed release, until a revert", () => {
   const group = { Update: { MaxParallel: 1 } };
   const cluster = new Cluster({ count: 4, group }, 3);

@@ -16,6 +16,7 @@ import type { Rollout } from "./deployments.js";
 import { hasSlot } from "./displaced-copies.js";
 import { byName, CopyNames, newestByName, splitByCount } from "./names.js";
 import { type Handover, resolveReconnects } from "./reconnects.js";
+import { runsAlike } from "./reverts.js";
 import { chooseStandIns, outdatedCopies, spareCopies } from "./stand-ins.js";
 import { isReleased, separateSucceeded, succeeds, updatedHandovers } from "./start-first.js";
 import { StopReason } from "./stop-reasons.js";
@@ -183,9 +184,11 @@ export function* reconcileGroup(
   const canarying = inCanaryPhase(group, canaries, rollout, hasOutdated || earlier.isRegrouped === true);
   changes.desiredCanaries = canarying ? rollout.canaries : 0;
   const versionOf = (previous: Allocation): Job | undefined => {
-    const isHalted = rollout.hasFailed || rollout.isPaused;
-    const keepsVersion = canarying || waits || (isHalted && needsReplacement(previous.Job, job, group.Name));
-    return keepsVersion && !isOfVersion(previous, job) ? withoutRejected(previous, approved) : undefined;
+    const isHalted = (rollout.hasFailed || rollout.isPaused) && needsReplacement(previous.Job, job, group.Name);
+    if (!(canarying || waits || isHalted) || isOfVersion(previous, job)) return undefined;
+    const version = withoutRejected(previous, approved);
+    // After a revert, the approved version would need an update in place, for which no evaluation is planned.
+    return waits || !runsAlike(version, job, group.Name) ? version : undefined;
   };
   replace({ lists, replaced, moved, names, versionOf }, changes);
   const fillsUp = waits || (rollout.mayPlace && !canarying);

@@ -24,12 +24,15 @@ export function withoutNeedlessCanaries(rollout: Rollout, release: GroupRelease)
 
 /** Whether the job has the tasks and the nodes of the approved version again, after a later one had other tasks. */
 function isReturn({ job, group: { Name }, approved, allocs }: GroupRelease): boolean {
-  if (!approved || needsReplacement(approved, job, Name)) return false;
-  if (!jsonEqual(nodeRules(approved, Name), nodeRules(job, Name))) return false;
+  if (!approved || !runsAlike(approved, job, Name)) return false;
   return [...new Set(allocs.map((one) => one.Job))].some(
     (own) => own.Version > approved.Version && needsReplacement(own, job, Name),
   );
 }
+
+/** Whether two versions give the group the same tasks and the same choice of nodes. */
+export const runsAlike = (earlier: Job, job: Job, groupName: string): boolean =>
+  !needsReplacement(earlier, job, groupName) && jsonEqual(nodeRules(earlier, groupName), nodeRules(job, groupName));
 
 function nodeRules(job: Job, groupName: string): unknown {
   const group = findGroup(job, groupName);
