@@ -103,6 +103,14 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
     );
   });
 
+  test("with a rejected copy that is rescheduled after the revert has failed too", async () => {
+    expect((await run(scriptOf(274934776))).story.join("\n")).toContain("not rolling back to stable job version");
+  });
+
+  test("with a copy that fails in an outage, and still names that outage's timer", async () => {
+    expect((await run(scriptOf(274934783, { steps: [8, 14] }))).story.join("\n")).toContain("node n4 is down");
+  });
+
   test("with a CSI plugin that has no controller", async () => {
     const { commands, story } = await run({ ...scriptOf(3, { jobs: ["db"], seconds: 10 }), hasController: false });
     expect([...commands]).toEqual(expect.arrayContaining(["csiClaimAttach", "csiClaimRelease"]));

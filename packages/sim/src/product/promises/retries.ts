@@ -124,8 +124,12 @@ function earlyFailure({ nodes }: Entry, alloc: Allocation): Problem | undefined 
   return { rule: RESTART, text: `${describe(alloc)} has failed after ${starts.length} starts`, job: alloc.JobID };
 }
 
-/** An allocation that has filled its node's disk waits longer. */
+/**
+ * An allocation that has filled its node's disk waits longer. One that is replaced waits for nothing, although it can
+ * still name the timer of an outage that it has been through.
+ */
 function lateFollowUp({ view, state, model }: Entry, alloc: Allocation): Problem | undefined {
+  if (alloc.NextAllocation) return undefined;
   const waitUntil = view.get("evaluations", alloc.FollowupEvalID ?? "")?.WaitUntil;
   const policy = groupOf(alloc)?.ReschedulePolicy;
   if (!waitUntil || !policy || model.hasHappened("eviction", alloc.JobID, 0)) return undefined;
