@@ -1,5 +1,5 @@
 // What a node keeps when it returns after the servers have given it up. Its tasks usually still run, or have finished.
-import { jobKey, type ReadView } from "@steppe/state";
+import { jobKeyOf, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   allocationAmounts,
@@ -59,7 +59,7 @@ export function keptByReturningNode(view: ReadView, node: Node, described: Node)
     budget?.take(amounts);
     return true;
   };
-  const byJob = Map.groupBy(lostWithNode(view, node), ({ Namespace, JobID }) => jobKey(Namespace, JobID));
+  const byJob = Map.groupBy(lostWithNode(view, node), jobKeyOf);
   return [...byJob].flatMap(([key, lost]) => {
     const job = view.get("jobs", key);
     if (!job || job.Stop) return [];

@@ -45,6 +45,7 @@ export {
   csiVolumeKey,
   importKey,
   jobKey,
+  jobKeyOf,
   type MetaRow,
   modifyKey,
   nodeSubject,

@@ -6,7 +6,7 @@ import {
   rescheduleDecision,
   withoutSilentCopies,
 } from "@steppe/scheduler";
-import { approvedCount, type Change, jobKey, type ReadView } from "@steppe/state";
+import { approvedCount, type Change, jobKey, jobKeyOf, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   awaitsReschedule,
@@ -101,7 +101,7 @@ export class RestartCoordinator implements Reconciler {
     const allocs: Record<string, Partial<DesiredTransition>> = {};
     for (const alloc of granted) allocs[alloc.ID] = { RestartGranted: openRequestNumber(alloc) };
     for (const { ID } of renewed.flatMap((key) => this.#abandonedOf(key))) allocs[ID] = { ForceReschedule: true };
-    const jobs = granted.map(({ Namespace, JobID }) => jobKey(Namespace, JobID));
+    const jobs = granted.map(jobKeyOf);
     if (granted.length + evaluations.length > 0)
       await this.#turns.hold(jobs, this.#context.propose("allocDesiredTransition", { allocs, evaluations }));
     for (const key of renewed) this.#withNewValue.delete(key);

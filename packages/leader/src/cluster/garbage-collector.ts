@@ -3,6 +3,7 @@ import {
   isUnusedCatalogIndex,
   jobFinished,
   jobKey,
+  jobKeyOf,
   modifyKey,
   type ReadView,
   type RowOf,
@@ -144,12 +145,12 @@ export class GarbageCollector implements Reconciler {
     // A second pass finds the parents of the jobs that were just deleted.
     if (deletedJobs.size > 0) await sweep("jobs", isGarbageJob, removeJobs, rememberJobs);
     const removeAllocations = (garbage: Allocation[], decidedAt: number): Promise<unknown> => {
-      const byJob = Map.groupBy(garbage, keyOfJob);
+      const byJob = Map.groupBy(garbage, jobKeyOf);
       const rows = [...byJob].flatMap(([key, ofJob]) => (history?.needsRowsOf(key) ? [] : ofJob));
       return propose("evalDelete", { evalIDs: [], allocIDs: idsOf(rows), decidedAt });
     };
     await sweep("allocations", isGarbageAllocation, removeAllocations, async (rows) => {
-      await history?.keepRuns(rows.map(keyOfJob), silentNodes);
+      await history?.keepRuns(rows.map(jobKeyOf), silentNodes);
       await history?.keepAllocationEvents(rows);
     });
     await sweep("evaluations", isGarbageEvaluation, (rows, decidedAt) =>
@@ -200,8 +201,6 @@ function mayLeaveFiles(alloc: Allocation): boolean {
   const group = findGroup(alloc.Job, alloc.TaskGroup);
   return group !== undefined && keepsFiles(alloc.Job, group) && !hasSucceeded(alloc);
 }
-
-const keyOfJob = ({ Namespace, JobID }: Allocation): string => jobKey(Namespace, JobID);
 
 const idsOf = (rows: readonly { ID: string }[]): string[] => rows.map(({ ID }) => ID);
 

@@ -1,4 +1,4 @@
-import { csiVolumeKey, jobKey } from "@steppe/state";
+import { csiVolumeKey, jobKey, jobKeyOf } from "@steppe/state";
 import { type Allocation, CSIClaimStep, CSIPluginType, csiUses, findGroup, terminalStatus } from "@steppe/structs";
 
 import type { LeaderContext } from "../loops/leader-context.js";
@@ -42,7 +42,7 @@ export class PluginDrainOrder {
     const moved = state
       .byIndex("allocations", "byNode", this.#nodeID)
       .filter((alloc) => alloc.DesiredTransition?.Migrate && isUser(alloc));
-    const jobs = new Set(moved.map(({ Namespace, JobID }) => jobKey(Namespace, JobID)));
+    const jobs = new Set(moved.map(jobKeyOf));
     const isAttaching = [...state.scan("csiClaims")].some(
       (claim) =>
         (claim.Step === CSIClaimStep.reserved || claim.Step === CSIClaimStep.attaching) &&

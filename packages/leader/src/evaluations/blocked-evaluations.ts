@@ -1,4 +1,4 @@
-import { type Change, jobKey, pluginIDsOf, pluginStateOn, SCHEDULER_CONFIG_KEY } from "@steppe/state";
+import { type Change, jobKey, jobKeyOf, pluginIDsOf, pluginStateOn, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import { admittedChildren, isStillAwaited, preemptionEnabled, type UsageCache } from "@steppe/scheduler";
 import {
   changesNodeStatus,
@@ -98,7 +98,7 @@ export class BlockedEvaluations implements Reconciler {
     const evaluation = this.#byJob.get(key);
     if (evaluation === undefined) return false;
     if (this.#inherited.has(key)) return true;
-    const awaited = (evaluation.AwaitedJobs ?? []).map(({ Namespace, JobID }) => jobKey(Namespace, JobID));
+    const awaited = (evaluation.AwaitedJobs ?? []).map(jobKeyOf);
     const backlog = this.#backlogs.of(key);
     if (backlog && (this.#backlogs.isAwake(backlog) || this.#gainTest()(backlog))) return true;
     return this.#queue?.has(key) === true || awaited.some((job) => this.#pendingJobs.has(job));

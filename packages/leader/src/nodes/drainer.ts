@@ -8,7 +8,7 @@ import {
   succeeds,
   withoutSilentCopies,
 } from "@steppe/scheduler";
-import { approvedCount, type Change, jobKey, presentNamesIn } from "@steppe/state";
+import { approvedCount, type Change, jobKeyOf, presentNamesIn } from "@steppe/state";
 import {
   type Allocation,
   type DesiredTransition,
@@ -125,13 +125,13 @@ export class Drainer implements Reconciler {
     for (const alloc of [...this.#marked].flatMap((id) => state.get("allocations", id) ?? []))
       if (!round.marks.has(alloc)) this.#advanceMarked(alloc, round);
     // Another loop is disrupting these jobs. Its entry starts the next run.
-    const allocs = [...round.marks.keys()].filter((alloc) => !this.#turns.isTaken(keyOf(alloc)));
+    const allocs = [...round.marks.keys()].filter((alloc) => !this.#turns.isTaken(jobKeyOf(alloc)));
     const completions = empty.map((nodeID) => this.#complete(nodeID));
     if (allocs.length > 0 && !run.signal.aborted) {
       const isDrain = allocs.some(({ NodeID }) => this.#draining.has(NodeID));
       const trigger = isDrain ? EvalTrigger.nodeDrain : EvalTrigger.allocStop;
       const marked = moveAllocations(this.#context, allocs, trigger, (alloc) => round.marks.get(alloc) ?? {});
-      completions.push(this.#turns.hold(allocs.map(keyOf), marked));
+      completions.push(this.#turns.hold(allocs.map(jobKeyOf), marked));
     }
     await Promise.all(completions);
   }
@@ -173,7 +173,7 @@ export class Drainer implements Reconciler {
   /** For a move without a replacement: whether the scheduler has had its turn, and no drain needs the move. */
   #leadsNowhere(alloc: Allocation): boolean {
     if (!alloc.DesiredTransition?.MoveTo && this.#draining.has(alloc.NodeID)) return false;
-    return !hasDueEvaluation(this.#context.state, keyOf(alloc));
+    return !hasDueEvaluation(this.#context.state, jobKeyOf(alloc));
   }
 
   #isOverdue({ NodeID }: Allocation): boolean {
@@ -229,17 +229,18 @@ export class Drainer implements Reconciler {
 
   #copiesOf(alloc: Allocation, round: Round): readonly Allocation[] {
     const { state } = this.#context;
-    const copies = round.copies.get(keyOf(alloc)) ?? copiesOf(state, state.get("jobs", keyOf(alloc)) ?? alloc.Job);
-    round.copies.set(keyOf(alloc), copies);
+    const copies =
+      round.copies.get(jobKeyOf(alloc)) ?? copiesOf(state, state.get("jobs", jobKeyOf(alloc)) ?? alloc.Job);
+    round.copies.set(jobKeyOf(alloc), copies);
     return copies;
   }
 
   /** The copies on nodes whose deadline has passed are about to go, whatever the budget says. */
   #budgetOf(alloc: Allocation, round: Round): DisruptionBudget {
     const { state } = this.#context;
-    const job = state.get("jobs", keyOf(alloc)) ?? alloc.Job;
+    const job = state.get("jobs", jobKeyOf(alloc)) ?? alloc.Job;
     const group = presentNamesIn(state, job)(alloc);
-    const key = `${keyOf(alloc)}\0${group}`;
+    const key = `${jobKeyOf(alloc)}\0${group}`;
     let budget = round.budgets.get(key);
     if (!budget) {
       const allocs = withoutSilentCopies(state, this.#copiesOf(alloc, round));
@@ -254,8 +255,6 @@ export class Drainer implements Reconciler {
     if (!alloc.DesiredTransition?.Migrate) marks.set(alloc, this.#detailsOf(alloc));
   }
 }
-
-const keyOf = ({ Namespace, JobID }: Allocation): string => jobKey(Namespace, JobID);
 
 export const keepsFailing = (alloc: Allocation): boolean =>
   availability(alloc) === "down" &&

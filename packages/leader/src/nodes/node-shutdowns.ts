@@ -5,7 +5,7 @@ import {
   mayServeUntilReplaced,
   survivesDisconnect,
 } from "@steppe/scheduler";
-import { type Change, jobKey, type ReadView } from "@steppe/state";
+import { type Change, jobKey, jobKeyOf, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   AllocClientStatus,
@@ -63,7 +63,7 @@ export class NodeShutdowns implements Reconciler {
     const last = state
       .byIndex("allocations", "byNode", nodeID)
       .filter((alloc) => alloc.Job.Type === JobType.service && !terminalStatus(alloc) && hasServedAtLastReport(alloc))
-      .filter((alloc) => !isServed(state, keyOf(alloc), alloc.TaskGroup));
+      .filter((alloc) => !isServed(state, jobKeyOf(alloc), alloc.TaskGroup));
     const replaced = last.filter((alloc) => toMove.has(alloc.ID) || isBeingReplaced(state, alloc));
     const awaiting = new Set(withDependencies(state, replaced));
     return last.map((alloc) => ({ ID: alloc.ID, AwaitsReplacement: awaiting.has(alloc) }));
@@ -94,8 +94,6 @@ function isLostInMove(alloc: Allocation): boolean {
   return StartFirst === true && Boolean(MoveTo) && mayReturn && !survivesDisconnect(alloc);
 }
 
-const keyOf = ({ Namespace, JobID }: Allocation): string => jobKey(Namespace, JobID);
-
 const copiesOfGroup = (view: ReadView, key: string, group: string): Allocation[] =>
   view.byIndex("allocations", "byJob", key).filter(({ TaskGroup }) => TaskGroup === group);
 
@@ -109,16 +107,16 @@ function copiesToMove(view: ReadView, nodeID: string): Allocation[] {
   if (view.get("nodes", nodeID)?.DrainStrategy) return [];
   const last = view
     .byIndex("allocations", "byNode", nodeID)
-    .filter((alloc) => mayMove(alloc) && !isServed(view, keyOf(alloc), alloc.TaskGroup))
-    .filter((alloc) => !view.byIndex("deployments", "byJob", keyOf(alloc)).some(deploymentActive));
+    .filter((alloc) => mayMove(alloc) && !isServed(view, jobKeyOf(alloc), alloc.TaskGroup))
+    .filter((alloc) => !view.byIndex("deployments", "byJob", jobKeyOf(alloc)).some(deploymentActive));
   return withDependencies(view, last);
 }
 
 /** Whether a copy of the same group is being placed or started on a machine that stays, and may yet serve. */
 function isBeingReplaced(view: ReadView, alloc: Allocation): boolean {
   if (!mayServeUntilReplaced(alloc)) return false;
-  if (alloc.DesiredTransition?.StartFirst && hasDueEvaluation(view, keyOf(alloc))) return true;
-  return copiesOfGroup(view, keyOf(alloc), alloc.TaskGroup).some((other) => {
+  if (alloc.DesiredTransition?.StartFirst && hasDueEvaluation(view, jobKeyOf(alloc))) return true;
+  return copiesOfGroup(view, jobKeyOf(alloc), alloc.TaskGroup).some((other) => {
     const node = view.get("nodes", other.NodeID);
     if (!node || isUnresponsiveNode(node) || terminalStatus(other) || keepsFailing(other)) return false;
     const hasTurnedUnhealthy =
@@ -132,7 +130,7 @@ function isBeingReplaced(view: ReadView, alloc: Allocation): boolean {
 /** Leaves out each copy that needs a group which neither serves nor moves. Its replacement would only crash. */
 function withDependencies(view: ReadView, allocs: Allocation[]): Allocation[] {
   const isAvailable = (key: string, group: string): boolean =>
-    allocs.some((alloc) => alloc.TaskGroup === group && keyOf(alloc) === key) || isServed(view, key, group);
+    allocs.some((alloc) => alloc.TaskGroup === group && jobKeyOf(alloc) === key) || isServed(view, key, group);
   const kept = allocs.filter((alloc) =>
     dependenciesOf(alloc.Job, alloc.TaskGroup).every(({ Namespace, Job: id, Group, Condition }) => {
       const key = jobKey(Namespace, id);

@@ -67,6 +67,10 @@ export const serviceKey = (row: { Namespace: string; ServiceName: string; ID: st
 /** The key of a job, of its summary, and the value of the `byJob` indexes. */
 export const jobKey = (namespace: string, jobID: string): string => `${namespace}\0${jobID}`;
 
+/** The key of the job that an allocation, an evaluation or a similar row belongs to. */
+export const jobKeyOf = (row: { readonly Namespace: string; readonly JobID: string }): string =>
+  jobKey(row.Namespace, row.JobID);
+
 export const variableKey = (namespace: string, path: string): string => jobKey(namespace, path);
 
 /** Like a job, a CSI volume is identified by its namespace and its ID. */

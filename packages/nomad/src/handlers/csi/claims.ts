@@ -9,7 +9,7 @@ import {
   csiVolumeKey,
   describeHolder,
   isActiveClaim,
-  jobKey,
+  jobKeyOf,
   needsAttachment,
   newCSIClaim,
   tableWatch,
@@ -194,7 +194,7 @@ async function unmount(context: ServerContext, node: Node, claim: CSIClaim, forc
 
 /** The evaluations that replace the allocations which a detachment marks as lost. */
 function abandonment(context: ServerContext, claims: readonly CSIClaim[]) {
-  const keys = new Set(claims.map(({ Namespace, JobID }) => jobKey(Namespace, JobID)));
+  const keys = new Set(claims.map(jobKeyOf));
   const jobs = [...keys].flatMap((key) => context.state.get("jobs", key) ?? []);
   const evaluations = jobs.map((job) => jobEvaluation(context, job, EvalTrigger.allocStop));
   return { evaluations, nowNs: nowNs(context.clock) };
