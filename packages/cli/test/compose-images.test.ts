@@ -3,7 +3,7 @@ import { expect, test } from "@jest/globals";
 import { loadProject, translateProject } from "@steppe/compose";
 import { canonicalizeJob, decodeJob } from "@steppe/structs";
 
-import { chooseImages } from "../src/handlers/compose/images.js";
+import { chooseImages, pullChosenImages } from "../src/handlers/compose/images.js";
 
 /** The ID of the image that a node has under the name, or else its status. */
 type Nodes = Record<string, string>;
@@ -54,7 +54,13 @@ function cluster(nodes: Nodes, registry?: string) {
     state.job = canonicalizeJob(decodeJob(project.translate().main.job));
     return state.job.TaskGroups[0].Tasks[0].Config.image_digests;
   }
-  return Object.assign(state, { run });
+  const rollBackTo = (job: object) =>
+    pullChosenImages(
+      { api: { request }, command: { waits: true }, note: (text) => state.notes.push(text) },
+      job,
+      state.job,
+    );
+  return Object.assign(state, { run, rollBackTo });
 }
 
 test("a node with an old image under the tag gets the one that another has just pulled", async () => {
@@ -127,4 +133,20 @@ test("a node that refuses a built image ends the release at once, while others s
   const image = `steppe.invalid/app@sha256:${"1".repeat(64)}`;
   await expect(shop.run({ image })).rejects.toThrow("nothing was changed, because on node b: denied");
   expect(shop.pulls).toBe(1);
+});
+
+test("a rollback needs the old image on one node, unless a copy cannot move there", async () => {
+  const shop = cluster({ a: "", b: "" }, "one");
+  await shop.run();
+  const old = shop.job;
+  shop.registry = "two";
+  await shop.run({ image: "other" });
+  Object.assign(shop, { nodes: { a: "one", b: "two" }, registry: undefined });
+  await shop.rollBackTo(old);
+  expect(shop.notes).toEqual(["Warning: web: node b cannot run it, so it runs on another: denied"]);
+  const sticky = { ...old, TaskGroups: [{ ...old.TaskGroups[0], EphemeralDisk: { Sticky: true } }] };
+  for (const job of [sticky, { ...old, Type: "batch" }])
+    await expect(shop.rollBackTo(job)).rejects.toThrow("on node b");
+  shop.nodes.a = "two";
+  await expect(shop.rollBackTo(old)).rejects.toThrow("nothing was changed, because on node a: denied");
 });

@@ -5,6 +5,7 @@ import { EvalStatus } from "@steppe/structs";
 import { TokenExpiry } from "./access/token-expiry.js";
 import { MissedEvaluations } from "./allocations/missed-evaluations.js";
 import { missedSystemJobs } from "./allocations/missed-system-jobs.js";
+import { MissingImages } from "./allocations/missing-images.js";
 import { RestartCoordinator } from "./allocations/restart-coordinator.js";
 import { strandedAllocations } from "./allocations/stranded-allocations.js";
 import { GarbageCollector } from "./cluster/garbage-collector.js";
@@ -107,6 +108,7 @@ export class LeaderLoops {
       new MissedEvaluations(context, this.#dryRuns, missedSystemJobs),
       new DisconnectedNodes(context),
       new FailedEngines(context),
+      new MissingImages(context),
       this.shutdowns,
       new LostServices(context),
       new LostAddresses(context),

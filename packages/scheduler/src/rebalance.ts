@@ -18,6 +18,7 @@ import { GroupFeasibility } from "./nodes/feasibility.js";
 import { heldResources } from "./nodes/resources.js";
 import { UsageMap } from "./nodes/usage.js";
 import { VolumeUsage } from "./nodes/volumes.js";
+import { IMAGE_WEIGHT } from "./placement/image-nodes.js";
 import { JobPlacements } from "./placement/job-placements.js";
 import { placementSettings } from "./placement/placement-settings.js";
 import { type Assessment, GroupPlacer, type PlacementScope } from "./placement/placer.js";
@@ -140,11 +141,13 @@ function mostCrowdedFirst(allocs: readonly Allocation[]): Allocation[] {
 const total = ({ antiAffinity, preference, load }: Assessment): number => antiAffinity + preference + load;
 
 function* bestNode(planning: Planning, placer: GroupPlacer, nodes: readonly Node[], alloc: Allocation) {
+  const rank = (one: Assessment): number =>
+    total(one) + (planning.mustLeave && placer.images.prefers(one.node.ID) ? IMAGE_WEIGHT : 0);
   let best: Assessment | undefined;
   for (const node of nodes) {
     if (++planning.checks % NODES_PER_SLICE === 0) yield;
     const found = node.ID === alloc.NodeID ? undefined : placer.assess(node, nameIndex(alloc));
-    if (found && (best === undefined || total(found) > total(best))) best = found;
+    if (found && (best === undefined || rank(found) > rank(best))) best = found;
   }
   return best;
 }

@@ -212,7 +212,7 @@ function decideDeployment(
     if (!idle) return false;
     const stopped = new Set(works.flatMap(({ changes }) => changes.stops.map(({ alloc }) => alloc.ID)));
     const staying = run.allocs.filter(({ ID }) => !stopped.has(ID));
-    const recoveredMs = recoveryEndMs(job, staying, run.context.nowMs);
+    const recoveredMs = recoveryEndMs(run.view, job, staying, run.context.nowMs);
     if (recoveredMs !== undefined) evaluateAt(run, recoveredMs);
     return recoveredMs === undefined && endDeployment(run, current, staying);
   }

@@ -11,6 +11,8 @@ export interface Team {
   readonly command: ReleaseCommand;
   /** Every task that a node has started. */
   readonly launches: readonly Application[];
+  /** A throw keeps the task from starting. */
+  beforeLaunch?: (application: Application) => void;
 }
 
 /** @throws with the story if `play` does */
@@ -19,12 +21,16 @@ export async function withTeam(play: (team: Team) => Promise<void>): Promise<voi
   const clock = new SimulatedProcess(world, { rate: 1, wallOffsetMs: 0 }, world.randomFor("thread")).clock();
   await world.withSystemClock(clock, async () => {
     const launches: Application[] = [];
-    const observer = { onLaunch: (each: Application) => void launches.push(each), onCommit: () => undefined };
-    const site = new Site(world, 1, observer, new SimulatedStorage(world));
+    const onLaunch = (each: Application): void => {
+      team.beforeLaunch?.(each);
+      launches.push(each);
+    };
+    const site = new Site(world, 1, { onLaunch, onCommit: () => undefined }, new SimulatedStorage(world));
+    const team: Team = { site, command: new ReleaseCommand(site, 70), launches };
     let failure: Error | undefined;
     const played = site
       .start()
-      .then(() => play({ site, command: new ReleaseCommand(site, 70), launches }))
+      .then(() => play(team))
       .catch((error: Error) => void (failure = error));
     const violation = await world.play(played, 3_600_000, () => site.servers.observe());
     const cause = failure ?? violation;

@@ -4,6 +4,7 @@ import {
   findGroup,
   isCanary,
   type Job,
+  lacksImage,
   PresentHealth,
   restartAfterVerdictMs,
   restartsOf,
@@ -36,6 +37,9 @@ export const isDown = (allocation: AllocListStub): boolean =>
 /** Of a stopped copy: whether it was so before its stop. */
 export const isUnhealthy = (allocation: AllocListStub): boolean =>
   statesOf(allocation).some(({ Health }) => Health === PresentHealth.unhealthy);
+
+/** Such a copy says nothing about its version. The servers move it, if another node may have the image. */
+export const waitsForImage = (allocation: AllocListStub): boolean => statesOf(allocation).some(lacksImage);
 
 /** A copy that keeps crashing runs for a moment after each restart. */
 export function areFailing(copies: readonly AllocListStub[]): boolean {
@@ -113,7 +117,7 @@ export const wasOnceHealthy = (main: ObservedJob, version: Job, group: string): 
 
 /** Less than `hasPassed`, for a rollout that was cut short: a copy has become healthy, and none has failed. */
 export function wasPassing(main: ObservedJob, version: Job, group: string): boolean {
-  const tried = allocationsOf(main, version, group);
+  const tried = allocationsOf(main, version, group).filter((each) => !waitsForImage(each));
   // Without a check, a copy needs as long to count as healthy as another service needs to fail the release.
   const hasCheck = findGroup(version, group)?.Services?.some(({ Checks }) => Checks?.length);
   return (

@@ -14,9 +14,11 @@ import {
   areFailing,
   copiesOf,
   hasFailed,
+  hasRestartedSincePassing,
   isHealthy,
   lacksCopies,
   statesOf,
+  waitsForImage,
   wasOnceHealthy,
   wasPassing,
 } from "./copies.js";
@@ -80,22 +82,30 @@ const longest = (times: readonly number[]): number => times.reduce((most, time) 
 
 /** All that were healthy in the release go forward together: they may share the cause, and not all have a check. */
 function resumptionOf(main: ObservedJob, failed: Job, revert: Job, current: Job): Correction | undefined {
-  const isFailing = ({ Name }: TaskGroup): boolean =>
-    areFailing(copiesOf(main, Name).filter(({ JobVersion }) => JobVersion !== failed.Version));
+  const oldCopies = ({ Name }: TaskGroup): AllocListStub[] =>
+    copiesOf(main, Name).filter(({ JobVersion }) => JobVersion !== failed.Version);
+  const isFailing = (group: TaskGroup): boolean => areFailing(oldCopies(group));
+  const isBroken = (group: TaskGroup): boolean => areFailing(oldCopies(group).filter((one) => !waitsForImage(one)));
   const isBetter = (group: TaskGroup): boolean =>
-    isFailing(group) && (wasOnceHealthy(main, failed, group.Name) || isWorthTrying(main, failed, revert, group));
+    isBroken(group) && (wasOnceHealthy(main, failed, group.Name) || isWorthTrying(main, failed, revert, group));
   const wasResumed = (group: TaskGroup): boolean =>
     main.versions.some((each) => each.Version > revert.Version && named(withOtherTasks(each, revert), group.Name));
-  const resumable = withOtherTasks(failed, current).filter(
+  const candidates = withOtherTasks(failed, current).filter(
     (group) => !wasResumed(group) && (wasPassing(main, failed, group.Name) || isBetter(group)),
+  );
+  const isOldBroken = candidates.some(isBroken);
+  // A missing image is no reason to prefer a version that has crashed.
+  const resumable = candidates.filter(
+    ({ Name }) => isOldBroken || !allocationsOf(main, failed, Name).some(hasRestartedSincePassing),
   );
   const failing = current.TaskGroups.filter((group) => named(resumable, group.Name) && isFailing(group));
   if (failing.length === 0) return undefined;
+  const cause = isOldBroken ? "the old version no longer works" : "the old image is missing";
   return {
     direction: "forward",
     groups: withFewestCanaries(combine(resumable, current.TaskGroups, namesOf(current.TaskGroups), excludes), failed),
     failing: namesOf(failing),
-    reason: `the old version no longer works for ${namesOf(failing).join(", ")}`,
+    reason: `${cause} for ${namesOf(failing).join(", ")}`,
     failingMs: longest(failing.map((group) => recoveryTimeMs(main, failed, group))),
     isExcused: mayMissAnother(main, failed, current, failing),
     patienceMs: Math.max(REVERT_PATIENCE_MS, longest(failing.map(startTimeMs))),

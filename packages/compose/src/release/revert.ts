@@ -2,7 +2,7 @@
 import { must } from "@steppe/shared";
 import { type AllocListStub, deploymentActive, findGroup, isCanary, type Job, type TaskGroup } from "@steppe/structs";
 
-import { copiesOf, deploymentOf, hasPassed, isHealthy, lacksCopies } from "./copies.js";
+import { copiesOf, deploymentOf, hasPassed, isHealthy, lacksCopies, waitsForImage } from "./copies.js";
 import { hasStoppedDatabase } from "./databases.js";
 import { areSameGroups, imagesOf, isOneWay, isSameGroup, namesOf, withOtherTasks, withOtherValues } from "./groups.js";
 import { lastWorking, revertedGroups, versionsUpTo } from "./history.js";
@@ -142,7 +142,10 @@ function followSuccessor(watch: Watch, failed: Job, current: Job, registration: 
       "revert node",
       `Waiting up to ${REVERT_PATIENCE_MS / 1000} s for ${away.TaskGroup}, whose node ${away.NodeName} is down`,
     );
-  for (const name of namesOf(current.TaskGroups)) watch.showEngineWait(name, copiesOf(main, name));
+  for (const name of namesOf(current.TaskGroups)) {
+    watch.showEngineWait(name, copiesOf(main, name));
+    for (const copy of copiesOf(main, name).filter(waitsForImage)) watch.show("events", copy);
+  }
   const evaluation = obstacleOf(main);
   const groups = namesOf(current.TaskGroups).filter((name) => name !== away?.TaskGroup);
   if (evaluation) watch.notes.push({ kind: "obstacles", evaluation, groups });

@@ -3,10 +3,10 @@ import { must } from "@steppe/shared";
 import type { ComposeRelease, Job, TaskGroup } from "@steppe/structs";
 
 import { copiesOf, hasPassed } from "./copies.js";
-import { hasAutoRevert, namesOf } from "./groups.js";
+import { hasAutoRevert, namesOf, withOtherTasks } from "./groups.js";
 import type { Memory, ObservedJob, Step } from "./model.js";
 import { unpromotedGroups } from "./observation.js";
-import { keepsRelapsing } from "./relapses.js";
+import { keepsRelapsing, trackRelapses } from "./relapses.js";
 import { failedReleaseOf } from "./releases.js";
 import { type Correction, correctionOf, isDue } from "./resumption.js";
 import { provenGroups, revertOf } from "./revert.js";
@@ -32,11 +32,12 @@ class ServerWatch extends Watch {
   readonly release: ComposeRelease;
   readonly version: Job;
 
-  constructor(main: ObservedJob, memory: WatchMemory) {
+  /** `release` is the current version, or the failed one that it follows. */
+  constructor(main: ObservedJob, memory: WatchMemory, release = main.versions[0]) {
     const version = must(main.versions[0], "the job exists");
     super(version.ID, version.Namespace, main, memory);
     this.version = version;
-    this.release = must(version.ComposeRelease ?? undefined, "the version is a release");
+    this.release = must(release?.ComposeRelease ?? undefined, "the version is a release");
   }
 }
 
@@ -73,7 +74,10 @@ function failureOfRelease(watch: ServerWatch, verdict: Verdict | Step): Failure 
   const isGivenUp = verdict === "failed" || (typeof verdict !== "string" && verdict.kind === "end");
   const hasCommandHadTime = watch.lastedMs("failed", verdict === "failed") >= COMMAND_LEAD_MS;
   if (hasCommandHadTime && revertOf(watch, watch.version)) return must(watch.own.failure, "the version has failed");
-  const groups = isGivenUp ? relapsingGroups(watch) : [];
+  return failureByRelapse(watch, isGivenUp ? relapsingGroups(watch) : []);
+}
+
+function failureByRelapse(watch: ServerWatch, groups: readonly string[]): Failure | undefined {
   if (watch.lastedMs("relapsing", groups.length > 0) < COMMAND_LEAD_MS) return undefined;
   return { reason: `${groups.join(", ")} keeps crashing`, groups };
 }
@@ -97,7 +101,22 @@ function relapsingGroups(watch: ServerWatch): string[] {
 function failureOfRevert(main: ObservedJob, memory: WatchMemory): Failure | undefined {
   const correction = currentCorrection(main);
   const current = must(main.versions[0], "the job exists");
-  return isDue(correction, current, memory, COMMAND_LEAD_MS) && correction ? { reason: correction.reason } : undefined;
+  if (isDue(correction, current, memory, COMMAND_LEAD_MS) && correction) return { reason: correction.reason };
+  const failure = relapseAfterRevert(main, memory, current);
+  // A failure would start the correction before its time.
+  return correction ? undefined : failure;
+}
+
+/** A service that has its failed version again, or still, must not make the job stable while it keeps crashing. */
+function relapseAfterRevert(main: ObservedJob, memory: WatchMemory, current: Job): Failure | undefined {
+  const failed = failedReleaseOf(main.versions, current);
+  if (!failed) return undefined;
+  const watch = new ServerWatch(main, memory, failed);
+  const returned = namesOf(withOtherTasks(current, failed));
+  for (const name of namesOf(current.TaskGroups).filter((each) => !returned.includes(each)))
+    for (const copy of copiesOf(main, name))
+      if (copy.JobVersion === current.Version && copy.CreateIndex > failed.JobModifyIndex) trackRelapses(watch, copy);
+  return failureByRelapse(watch, relapsingGroups(watch));
 }
 
 function currentCorrection(main: ObservedJob): Correction | undefined {

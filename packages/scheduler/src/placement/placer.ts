@@ -15,6 +15,7 @@ import type { NodeSet } from "../nodes/node-set.js";
 import { type Demand, type Grant, groupDemand } from "../nodes/resources.js";
 import type { UsageMap } from "../nodes/usage.js";
 import type { VolumeContention, VolumeUsage } from "../nodes/volumes.js";
+import { IMAGE_WEIGHT, ImageNodes } from "./image-nodes.js";
 import type { JobPlacements, PropertyCounter } from "./job-placements.js";
 import { LowDiskRule } from "./low-disk.js";
 import { countRejection, newMetric, type Rejection, type ScoredNode, topScores } from "./metrics.js";
@@ -98,6 +99,7 @@ export class GroupPlacer {
   readonly feasibility: GroupFeasibility;
   readonly demand: Demand;
   readonly lowDisk: LowDiskRule;
+  readonly images: ImageNodes;
   readonly #scope: PlacementScope;
   readonly #group: TaskGroup;
   readonly #limit: number;
@@ -117,6 +119,7 @@ export class GroupPlacer {
     this.feasibility = feasibility;
     this.demand = groupDemand(group);
     this.lowDisk = new LowDiskRule(scope, group);
+    this.images = new ImageNodes(scope, group);
     this.#spread = new SpreadScorer(scope.job, group, scope.placements);
     this.#affinities = groupAffinities(scope.job, group);
     this.#properties = this.feasibility.distinctProperties.map(({ constraint, scope: reach }) => ({
@@ -143,6 +146,8 @@ export class GroupPlacer {
       for (const position of [...this.#rejections.keys()]) this.#reactivate(position);
     const metric = newMetric(nodeSet, job.NodePool);
     const neighbors = peers && { placements: peers, spread: new SpreadScorer(job, this.#group, peers) };
+    const withImages = this.#chooseWithImages(index, penalized, neighbors);
+    if (withImages) return withImages;
     const scored: ScoredNode[] = [];
     let best: { node: Node; grant: Grant; score: number } | undefined;
     let counted = 0;
@@ -165,14 +170,36 @@ export class GroupPlacer {
       this.#cursor++;
       const score = this.#score(node, verdict.grant, penalized.has(node.ID), neighbors);
       scored.push(score);
-      if (score.norm > 0 || scored.length - counted > MAX_SKIPPED) counted++;
-      if (!best || score.norm > best.score) best = { node, grant: verdict.grant, score: score.norm };
+      const rank = score.norm - (this.images.avoids(node.ID) ? IMAGE_WEIGHT : 0);
+      if (rank > 0 || scored.length - counted > MAX_SKIPPED) counted++;
+      if (!best || rank > best.score) best = { node, grant: verdict.grant, score: rank };
     }
     if (best) {
       metric.ScoreMetaData = topScores(scored);
       return { node: best.node, grant: best.grant, metric, victims: NO_VICTIMS };
     }
     return (yield* this.#preempt(index)) ?? this.#failure();
+  }
+
+  /** The best of the nodes that are preferred because they have the group's images, if the allocation fits on one. */
+  #chooseWithImages(index: number, penalized: ReadonlySet<string>, neighbors?: Neighbors): Choice | undefined {
+    const { nodeSet, job } = this.#scope;
+    const scored: ScoredNode[] = [];
+    let best: { node: Node; grant: Grant; score: number } | undefined;
+    for (const nodeID of this.images.preferred()) {
+      const node = nodeSet.nodes[nodeSet.positions.get(nodeID) ?? -1];
+      const verdict = node && this.checkNode(node, index);
+      if (!node || !verdict || "kind" in verdict) continue;
+      const score = this.#score(node, verdict.grant, penalized.has(nodeID), neighbors);
+      if (!best || score.norm > best.score) best = { node, grant: verdict.grant, score: score.norm };
+      if (scored.push(score) >= WIDE_CANDIDATES) break;
+    }
+    if (!best) return undefined;
+    this.images.fillVacancy(best.node.ID);
+    const metric = newMetric(nodeSet, job.NodePool);
+    metric.NodesEvaluated = scored.length;
+    metric.ScoreMetaData = topScores(scored);
+    return { node: best.node, grant: best.grant, metric, victims: NO_VICTIMS };
   }
 
   /** Like `choose`, for one given node: a system job's node or a preferred one. */
@@ -193,7 +220,7 @@ export class GroupPlacer {
   /** Undefined if the allocation cannot run on the node. */
   assess(node: Node, index: number): Assessment | undefined {
     const verdict = this.checkNode(node, index);
-    if ("kind" in verdict) return undefined;
+    if ("kind" in verdict || this.images.avoids(node.ID)) return undefined;
     const { binpack, antiAffinity, affinity, spread = 0 } = this.#score(node, verdict.grant, false);
     const load = this.#scope.algorithm === "spread" ? binpack : 0;
     return { node, grant: verdict.grant, antiAffinity, preference: affinity + spread, load };

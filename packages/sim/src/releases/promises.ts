@@ -62,7 +62,7 @@ export class ReleasePromises {
     const { story, processes } = this.siteOf();
     const { group, nodeName, env } = application;
     const { RELEASE: release = "", VOLUME: volume = "", BUG: bug = "" } = env;
-    if (bug === "no-image") throw Object.assign(new Error("Failed to pull"), { recoverable: true });
+    if (bug === "no-image") throw Object.assign(new Error("Failed to pull `app`"), { recoverable: true });
     story.tell(`    ${group} starts on ${nodeName} (version ${release}${bug && `, ${bug}`})`);
     if (env["ROLE"] === "web" && this.#brokenWeb.has(release)) application.isSick = true;
     if (bug === "late-crash") this.#crashingLate.set(application.allocationId, application);

@@ -46,6 +46,13 @@ export function failureIn({ Events }: TaskState): TaskEvent | undefined {
   return Events?.[markFailures(Events).lastIndexOf(true)];
 }
 
+/** The beginnings of the drivers' errors `imageFailed` and `noRoomForImage`, which all releases of the node report. */
+const IMAGE_ERROR = /^(Failed to pull|No room for) `/;
+
+/** Whether the task has never run, because its node could not get its image. That says nothing about its program. */
+export const lacksImage = (state: TaskState): boolean =>
+  !state.StartedAt && IMAGE_ERROR.test(failureIn(state)?.DriverError ?? "");
+
 /** For each of a task's events, whether it is a failure. A node decides their number, so the time must stay linear. */
 export function markFailures(events: readonly TaskEvent[]): boolean[] {
   const eviction = events.findIndex(({ Type }) => Type === EVICTION_EVENT);

@@ -79,7 +79,10 @@ export async function chooseImages(project: Project, { pulls }: { pulls: boolean
     if (!printed.has(message)) invocation.note(`Warning: ${file}:${line}: ${message}`);
 }
 
-/** Has the nodes fetch the images that an earlier release has chosen. @throws if one cannot */
+/**
+ * Has the nodes fetch the images that an earlier release has chosen. The servers move a service to a node that has its
+ * image. @throws if no node gets an image, or one cannot on which a copy would have to stay
+ */
 export async function pullChosenImages(
   invocation: Invocation,
   job: ProjectJob["job"],
@@ -90,8 +93,11 @@ export async function pullChosenImages(
     for (const [task, { name, digests }] of knownImagesOf([{ TaskGroups: [group] }])) {
       if (digests.join() === present.get(task)?.digests.join()) continue;
       const nodes = await askNodes(invocation, { task, name, policy: "missing", jobID: job.ID, group }, digests);
-      const failure = nodes?.find(({ Status }) => Status === "failed");
-      if (failure) throw refusal({ task }, failure, "");
+      const failures = nodes?.filter(({ Status }) => Status === "failed") ?? [];
+      const mayMove = job.Type !== "batch" && !group.EphemeralDisk?.Sticky && nodes?.some(({ Image }) => Image);
+      if (failures[0] && !mayMove) throw refusal({ task }, failures[0], "");
+      for (const { NodeName, Error: reason } of failures)
+        invocation.note(`Warning: ${task}: node ${NodeName} cannot run it, so it runs on another: ${reason}`);
     }
 }
 

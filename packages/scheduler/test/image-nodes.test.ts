@@ -1,0 +1,84 @@
+// Where the copies of a job go whose image only some nodes have.
+import { expect, test } from "@jest/globals";
+import type { Allocation } from "@steppe/structs";
+
+import { errors } from "../../drivers/src/contract/errors.js";
+import { makeJob, TestState } from "./fixtures.js";
+
+const ReschedulePolicy = { Unlimited: true, Attempts: 0, Delay: 5e9, DelayFunction: "constant" };
+
+class Cluster extends TestState {
+  readonly nodeIDs = Array.from({ length: 6 }, () => this.addNode().ID);
+  job = makeJob();
+
+  /** Returns the copies of the new version. With `nodeID`, they prefer that node. */
+  release(image: string, count: number, nodeID?: string): Allocation[] {
+    const Affinities = nodeID ? [{ LTarget: "${node.unique.id}", Operand: "=", RTarget: nodeID, Weight: 100 }] : [];
+    const group = { Affinities, ReschedulePolicy, Update: { MaxParallel: 0 } };
+    this.job = makeJob({ count, group, task: { Config: { command: "/bin/true", image } } });
+    this.settle(this.register(this.job));
+    return this.liveAllocs(this.job);
+  }
+
+  /** Without an error, the task has started. */
+  reportStart({ ID }: Allocation, error?: Error): void {
+    const Events = error ? [{ Type: "Driver Failure", DriverError: error.message }] : [];
+    const t = { State: error ? "dead" : "running", Events, StartedAt: error ? null : "2027-01-15T08:00:00Z" };
+    const allocs = [{ ID, ClientStatus: error ? "failed" : "running", TaskStates: { t } }];
+    this.apply("allocClientUpdate", { allocs, evaluations: [], nowNs: this.nowMs * 1e6 });
+  }
+
+  reschedule(): Allocation[] {
+    this.nowMs += 10_000;
+    this.settle(this.evaluation(this.job, "alloc-failure"));
+    return this.liveAllocs(this.job);
+  }
+}
+
+const nodesOf = (allocs: Allocation[]) => allocs.map(({ NodeID }) => NodeID).sort();
+
+/** Runs the image on the first node, and then another one on the second. */
+function afterTwoReleases(image: string): Cluster {
+  const cluster = new Cluster();
+  for (const [at, name] of [image, "app:2"].entries())
+    cluster.reportStart(cluster.release(name, 1, cluster.nodeIDs[at])[0]);
+  return cluster;
+}
+
+test("a job that returns to an earlier image returns to that image's node, and spreads its additional copies", () => {
+  const cluster = afterTwoReleases("app:1");
+  const [first, , third] = cluster.nodeIDs;
+  expect(nodesOf(cluster.release("app:1", 2, third))).toEqual([first, third].sort());
+});
+
+test("it takes another node if that one is down", () => {
+  const cluster = afterTwoReleases("app:1");
+  const [nodeID, , third] = cluster.nodeIDs;
+  cluster.apply("nodeStatusUpdate", { nodeID, status: "down", nowMs: cluster.nowMs, evaluations: [] });
+  expect(nodesOf(cluster.release("app:1", 1, third))).toEqual([third]);
+});
+
+test.each([
+  errors.imageFailed({ image: "app:1", reason: "denied" }),
+  errors.noRoomForImage({ image: "app:1", reason: "the disk is full" }),
+])("a copy is rescheduled to a node that has the image after: $message", (error) => {
+  const cluster = new Cluster();
+  const [first, , third] = cluster.nodeIDs;
+  cluster.reportStart(cluster.release("app:1", 1, first)[0]);
+  cluster.reportStart(
+    cluster.release("app:1", 2, third).find(({ NodeID }) => NodeID === third),
+    error,
+  );
+  expect(nodesOf(cluster.reschedule())).toEqual([first, first]);
+});
+
+test("an image that no node has is tried on each node once, and then again", () => {
+  const cluster = new Cluster();
+  const tried = cluster.release("app:1", 1, cluster.nodeIDs[0]);
+  while (tried.length <= cluster.nodeIDs.length) {
+    cluster.reportStart(tried.at(-1), errors.imageFailed({ image: "app:1", reason: "denied" }));
+    tried.push(cluster.reschedule()[0]);
+  }
+  expect(nodesOf(tried.slice(0, -1))).toEqual(cluster.nodeIDs.toSorted());
+  expect(tried.at(-1).ClientStatus).toBe("pending");
+});
