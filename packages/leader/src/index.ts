@@ -40,7 +40,7 @@ export { nodeEvaluations } from "./nodes/node-evaluations.js";
 export { allocationEvents, deploymentEvents, jobEvent } from "./jobs/job-events.js";
 export { JobHistory } from "./jobs/job-history.js";
 export { activeRun, runsToCompletion, shortened, unrecordedRuns } from "./jobs/runs.js";
-export { earlierRivals, unendedLaunch, unendedRuns } from "./jobs/exclusive-runs.js";
+export { earlierRivals, mayStillRun, replacedRuns, unendedLaunch, unendedRuns } from "./jobs/exclusive-runs.js";
 export { launchPeriodic } from "./jobs/periodic-launch.js";
 export { describeMoves, withoutDelay } from "./allocations/move-allocations.js";
 export { canBeSpared, describeRollingRestarts } from "./allocations/rolling-restart.js";

@@ -151,6 +151,18 @@ function followAbsence(situation: Situation, service: string, ID: string): Step 
   return situation.end(2, `${service} may still run, because its node does not respond. ${advice}`);
 }
 
+/** The servers hold back a changed service while its earlier run is lost. `wait` is the event that names that run. */
+function followLostRun(situation: Situation, { service, ID }: ServiceJob, wait: string | undefined): Step | undefined {
+  const lost = situation.job(ID).allocations.find((each) => each.ClientStatus === "lost" && wait?.includes(each.ID));
+  const lostMs = situation.lastedMs(`lost ${ID}`, lost !== undefined);
+  if (!lost) return undefined;
+  const reason = `${service} waits for its earlier run, which may still run on ${lost.NodeName}, because that node does not respond`;
+  situation.showProgress(ID, reason);
+  if (lostMs <= PLACEMENT_PATIENCE_MS) return WAIT;
+  const overlap = `If both runs may overlap, use ${situation.command("stop -purge", ID)}`;
+  return situation.end(2, `${reason}. ${absentRunAdvice(lost)}. ${overlap}. Then run the same command again`);
+}
+
 /** A run that may have finished is repeated only if the file changes it, or if the user stops or purges its job. */
 function isUnknown(oneShot: OneShot, last: LastRun): boolean {
   const { job: wanted } = oneShot;
@@ -165,7 +177,8 @@ function endAtUnknown(situation: Situation, oneShot: OneShot, last: LastRun): St
   const advice =
     "Check what it has done. If it has finished, add `-allow unknown-outcome` to the same command. " +
     `To repeat it, run ${situation.command("stop -purge", job.ID)}, and then the same command. ` +
-    "A changed service runs too, and `steppe compose up --no-deps SERVICE` releases another one without it";
+    `A changed service runs too${hasLostRun(oneShot, last) ? " once that node is back or removed" : ""}, ` +
+    "and `steppe compose up --no-deps SERVICE` releases another one without it";
   const absence = hasLostRun(oneShot, last)
     ? "its node was lost while it ran, and it may still run there"
     : "it ended while no agent ran";
@@ -233,7 +246,10 @@ function followRun(
   for (const allocation of allocations) situation.show("events", allocation);
   // The run of a purged job may still be stopping, or a one-off command may have begun meanwhile.
   const event = allocations.flatMap(statesOf).at(-1)?.Events?.at(-1);
-  if (event?.Type === RESOURCE_WAIT_EVENT) situation.showProgress(ID, `${service}: ${event.DisplayMessage}`);
+  const wait = event?.Type === RESOURCE_WAIT_EVENT && status === "running" ? event.DisplayMessage : undefined;
+  const lostWait = followLostRun(situation, { service, ID }, wait);
+  if (lostWait) return lostWait;
+  if (wait) situation.showProgress(ID, `${service}: ${wait}`);
   if (status === "due") {
     const failed = allocations.find((each) => !hasSucceeded(each));
     if (failed) situation.show("output", failed);

@@ -1,6 +1,7 @@
-import { jobKey, type ReadView, versionKey } from "@steppe/state";
+import { jobKey, jobKeyOf, type ReadView, versionKey } from "@steppe/state";
 import {
   type Allocation,
+  AllocClientStatus,
   ATTACHED_META,
   clientTerminal,
   isComposeRun,
@@ -10,6 +11,7 @@ import {
   type Node,
   ONE_OFF_META,
   PROJECT_META,
+  serverTerminal,
 } from "@steppe/structs";
 
 /** The ID of each job of a project begins with at least so much of the project's name. */
@@ -64,6 +66,22 @@ export function earlierRivals(view: ReadView, run: Allocation): Allocation[] {
     .flatMap((key) => view.byIndex("allocations", "byJob", key))
     .filter((other) => other.CreateIndex < run.CreateIndex && isExclusiveRun(other));
 }
+
+/**
+ * The stopped runs of earlier versions that must have ended before this run of a Compose service starts, also those
+ * that have. They are the only rivals of a service that nothing awaits. That one may be meant to last, so it holds up
+ * neither a one-off command nor its own removal, and a purge of its job ends the wait.
+ */
+export function replacedRuns(view: ReadView, run: Allocation): Allocation[] {
+  const { Version, CreateIndex } = run.Job;
+  return view
+    .byIndex("allocations", "byJob", jobKeyOf(run))
+    .filter((other) => other.Job.CreateIndex === CreateIndex && other.Job.Version < Version && serverTerminal(other));
+}
+
+/** A node reports the end of a lost run when it returns. */
+export const mayStillRun = (run: Allocation): boolean =>
+  !clientTerminal(run) || (run.ClientStatus === AllocClientStatus.lost && !isExclusiveRun(run));
 
 /** The job of the service that a launch or a one-off command runs, unless that is purged. */
 function ownerOf(owners: readonly Job[], run: Job): Job | undefined {

@@ -52,7 +52,7 @@ import { assignedConfinement, assignedNamespace, onlyNamespace } from "../namesp
 import { refusalOfReport } from "../report-order.js";
 import { writeResult } from "../response-meta.js";
 import { withoutVaultFallback } from "../vault.js";
-import { predecessorWait } from "./awaited-predecessors.js";
+import { awaitedEnd, predecessorWait } from "./awaited-predecessors.js";
 import { assignedDisk, hasStickyDisk, recordDiskState, releaseIndex } from "./node-disks.js";
 import { checkHolder, noteHolder, refuseDuplicate } from "./node-holders.js";
 import { checkIntroduction, newIdentity } from "./node-introductions.js";
@@ -139,8 +139,8 @@ export const nodeAgentHandlers = {
     const seenIndex = request.query.integer("index") ?? 0;
     const full = request.query.get("jobs") === "once" ? withJobsOnce() : (alloc: Allocation) => alloc;
     const data = all.flatMap((alloc) => {
-      const wait = predecessorWait(view, alloc);
-      index = Math.max(index, wait.index);
+      const [wait, end] = [predecessorWait(view, alloc), awaitedEnd(view, alloc)];
+      index = Math.max(index, wait.index, end.index);
       if (!isAssigned(alloc)) return [];
       const row = alloc.AllocModifyIndex > seenIndex ? full(alloc) : assignmentStub(alloc);
       const disk = assignedDisk(view, alloc);
@@ -148,8 +148,8 @@ export const nodeAgentHandlers = {
       const confinement = assignedConfinement(view, alloc, config.settings.cluster_network_range);
       const awaited = wait.awaitedID === undefined ? undefined : { AwaitedAllocation: wait.awaitedID };
       const namespace = assignedNamespace(view, alloc);
-      return disk || confinement || awaited || namespace
-        ? { ...row, ...disk, ...confinement, ...awaited, ...namespace }
+      return disk || confinement || awaited || namespace || end.fields
+        ? { ...row, ...disk, ...confinement, ...awaited, ...namespace, ...end.fields }
         : row;
     });
     return { data, index };
