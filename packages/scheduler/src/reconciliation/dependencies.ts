@@ -55,35 +55,52 @@ export function isStillAwaited(view: ReadView, key: string, { JobID, ...awaited 
 
 const isComposeProject = ({ ID, Meta }: Job): boolean => Meta?.[PROJECT_META] === ID;
 
-/**
- * None if the group has had an allocation of this version, or the version only scales, adjusts or reverts it. But a
- * Compose service may never recover from a start without its dependency, so its return waits for a restart of that.
- */
+/** The dependencies that the group waits for, if they are not met. */
 function awaitedDependencies(
   view: ReadView,
   job: Job,
   group: TaskGroup,
   allocs: readonly Allocation[],
 ): readonly Dependency[] {
+  const awaits = awaitedKind(view, job, group, allocs);
+  if (awaits === "none") return [];
   const dependencies = dependenciesOf(job, group.Name);
-  if (dependencies.length === 0 || group.Count === 0) return [];
-  const own = allocs.filter((alloc) => presentGroup(alloc) === group.Name && alloc.Job.CreateIndex === job.CreateIndex);
-  if (own.some((alloc) => alloc.Job.Version === job.Version)) return [];
-  const hasSameTasks = (version: Job): boolean => !needsReplacement(version, job, group.Name);
-  if (!startedVersions(view, job, group, own).some(hasSameTasks)) return dependencies;
-  if (!isComposeProject(job) || own.some((alloc) => !terminalStatus(alloc) && hasSameTasks(alloc.Job))) return [];
-  return dependencies.filter((dependency) => isRestarting(view, job, dependency));
+  if (awaits === "all") return dependencies;
+  const stored = view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID));
+  return dependencies.filter((dependency) => isRestarting(view, job, dependency, stored));
 }
+
+/**
+ * None if the group has had an allocation of this version, or the version only scales, adjusts or reverts it. But a
+ * Compose service may never recover from a start without its dependency, so its return waits for a restart of that.
+ */
+function awaitedKind(
+  view: ReadView,
+  job: Job,
+  group: TaskGroup,
+  allocs: readonly Allocation[],
+): "none" | "all" | "restarting" {
+  if (dependenciesOf(job, group.Name).length === 0 || group.Count === 0) return "none";
+  const own = ownAllocations(job, group, allocs);
+  if (own.some((alloc) => alloc.Job.Version === job.Version)) return "none";
+  const hasSameTasks = (version: Job): boolean => !needsReplacement(version, job, group.Name);
+  if (!startedVersions(view, job, group, own).some(hasSameTasks)) return "all";
+  const isPresentAlready = own.some((alloc) => !terminalStatus(alloc) && hasSameTasks(alloc.Job));
+  return isComposeProject(job) && !isPresentAlready ? "restarting" : "none";
+}
+
+const ownAllocations = (job: Job, group: TaskGroup, allocs: readonly Allocation[]): Allocation[] =>
+  allocs.filter((alloc) => presentGroup(alloc) === group.Name && alloc.Job.CreateIndex === job.CreateIndex);
 
 /**
  * Whether the job's version replaces the dependency, and no copy of it serves meanwhile. This ends with any sign that
  * the dependency will not be back soon, because a return must not wait for a service that stays down.
  */
-function isRestarting(view: ReadView, job: Job, { Job: jobID, Group, Condition }: Dependency): boolean {
+function isRestarting(view: ReadView, job: Job, dependency: Dependency, allocs: readonly Allocation[]): boolean {
+  const { Job: jobID, Group, Condition } = dependency;
   const group = jobID === job.ID ? findGroup(job, Group) : undefined;
   if (!group) return false;
-  const allocs = view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID));
-  const own = allocs.filter((alloc) => presentGroup(alloc) === Group && alloc.Job.CreateIndex === job.CreateIndex);
+  const own = ownAllocations(job, group, allocs);
   const outdated = outdatedVersions(job, group, own);
   const stays = (alloc: Allocation): boolean => Boolean(group.Update?.Canary) || !outdated.has(alloc.Job);
   if (own.some((alloc) => stays(alloc) && meets(view, alloc, job, Condition))) return false;
@@ -91,7 +108,11 @@ function isRestarting(view: ReadView, job: Job, { Job: jobID, Group, Condition }
   if (created.length > 0) return created.every(isInFirstStart);
   if (!own.some((alloc) => outdated.has(alloc.Job) && isPresent(alloc))) return false;
   // The plan that creates the deployment also places the new copy, unless that waits too or finds no node.
-  return !deploymentOf(view, job) || unmetDependencies(view, job, group, allocs).length > 0;
+  if (!deploymentOf(view, job)) return true;
+  const awaits = awaitedKind(view, job, group, allocs);
+  return (awaits === "none" ? [] : dependenciesOf(job, Group))
+    .filter((next) => awaits === "all" || isRestarting(view, job, next, allocs))
+    .some((next) => unmetReason(view, next, jobKey(job.Namespace, job.ID)) !== undefined);
 }
 
 const isPresent = (alloc: Allocation): boolean =>
