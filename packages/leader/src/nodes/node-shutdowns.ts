@@ -59,13 +59,14 @@ export class NodeShutdowns implements Reconciler {
 
   lastCopiesOn(nodeID: string): LastCopy[] {
     const { state } = this.context;
-    const toMove = new Set(this.#planned.has(nodeID) ? [] : copiesToMove(state, nodeID).map(({ ID }) => ID));
+    const copies = new GroupCopies(state);
+    const toMove = new Set(this.#planned.has(nodeID) ? [] : copiesToMove(copies, nodeID).map(({ ID }) => ID));
     const last = state
       .byIndex("allocations", "byNode", nodeID)
       .filter((alloc) => alloc.Job.Type === JobType.service && !terminalStatus(alloc) && hasServedAtLastReport(alloc))
-      .filter((alloc) => !isServed(state, jobKeyOf(alloc), alloc.TaskGroup));
-    const replaced = last.filter((alloc) => toMove.has(alloc.ID) || isBeingReplaced(state, alloc));
-    const awaiting = new Set(withDependencies(state, replaced));
+      .filter((alloc) => !copies.isServed(jobKeyOf(alloc), alloc.TaskGroup));
+    const replaced = last.filter((alloc) => toMove.has(alloc.ID) || isBeingReplaced(copies, alloc));
+    const awaiting = new Set(withDependencies(copies, replaced));
     return last.map((alloc) => ({ ID: alloc.ID, AwaitsReplacement: awaiting.has(alloc) }));
   }
 
@@ -74,7 +75,12 @@ export class NodeShutdowns implements Reconciler {
     const node = state.get("nodes", nodeID);
     if (!node || !isShuttingDown(node)) return;
     if (!isUnreachableNode(node)) {
-      await moveToOtherNodes(this.context, (view) => copiesToMove(view, nodeID), run.signal, START_FIRST);
+      await moveToOtherNodes(
+        this.context,
+        (view) => copiesToMove(new GroupCopies(view), nodeID),
+        run.signal,
+        START_FIRST,
+      );
       if (!run.signal.aborted && isShuttingDown(state.get("nodes", nodeID))) this.#planned.add(nodeID);
       return;
     }
@@ -94,29 +100,45 @@ function isLostInMove(alloc: Allocation): boolean {
   return StartFirst === true && Boolean(MoveTo) && mayReturn && !survivesDisconnect(alloc);
 }
 
-const copiesOfGroup = (view: ReadView, key: string, group: string): Allocation[] =>
-  view.byIndex("allocations", "byJob", key).filter(({ TaskGroup }) => TaskGroup === group);
+/** The copies of each group, for one decision. Each heartbeat of the node needs one, so a job is read only once. */
+class GroupCopies {
+  readonly #byJob = new Map<string, Map<string, Allocation[]>>();
+  readonly #served = new Map<readonly Allocation[], boolean>();
 
-const isServed = (view: ReadView, key: string, group: string): boolean =>
-  view
-    .byIndex("allocations", "byJob", key)
-    .some((alloc) => alloc.TaskGroup === group && isKnownToServe(view, alloc, Infinity));
+  constructor(readonly view: ReadView) {}
 
-function copiesToMove(view: ReadView, nodeID: string): Allocation[] {
+  of(key: string, group: string): readonly Allocation[] {
+    const groups =
+      this.#byJob.get(key) ?? Map.groupBy(this.view.byIndex("allocations", "byJob", key), ({ TaskGroup }) => TaskGroup);
+    this.#byJob.set(key, groups);
+    return groups.get(group) ?? [];
+  }
+
+  isServed(key: string, group: string): boolean {
+    const copies = this.of(key, group);
+    const isServed = this.#served.get(copies) ?? copies.some((alloc) => isKnownToServe(this.view, alloc, Infinity));
+    this.#served.set(copies, isServed);
+    return isServed;
+  }
+}
+
+function copiesToMove(copies: GroupCopies, nodeID: string): Allocation[] {
+  const { view } = copies;
   // A drain and a deployment start copies of their own.
   if (view.get("nodes", nodeID)?.DrainStrategy) return [];
   const last = view
     .byIndex("allocations", "byNode", nodeID)
-    .filter((alloc) => mayMove(alloc) && !isServed(view, jobKeyOf(alloc), alloc.TaskGroup))
+    .filter((alloc) => mayMove(alloc) && !copies.isServed(jobKeyOf(alloc), alloc.TaskGroup))
     .filter((alloc) => !view.byIndex("deployments", "byJob", jobKeyOf(alloc)).some(deploymentActive));
-  return withDependencies(view, last);
+  return withDependencies(copies, last);
 }
 
 /** Whether a copy of the same group is being placed or started on a machine that stays, and may yet serve. */
-function isBeingReplaced(view: ReadView, alloc: Allocation): boolean {
+function isBeingReplaced(copies: GroupCopies, alloc: Allocation): boolean {
+  const { view } = copies;
   if (!mayServeUntilReplaced(alloc)) return false;
   if (alloc.DesiredTransition?.StartFirst && hasDueEvaluation(view, jobKeyOf(alloc))) return true;
-  return copiesOfGroup(view, jobKeyOf(alloc), alloc.TaskGroup).some((other) => {
+  return copies.of(jobKeyOf(alloc), alloc.TaskGroup).some((other) => {
     const node = view.get("nodes", other.NodeID);
     if (!node || isUnresponsiveNode(node) || terminalStatus(other) || keepsFailing(other)) return false;
     const hasTurnedUnhealthy =
@@ -128,19 +150,19 @@ function isBeingReplaced(view: ReadView, alloc: Allocation): boolean {
 }
 
 /** Leaves out each copy that needs a group which neither serves nor moves. Its replacement would only crash. */
-function withDependencies(view: ReadView, allocs: Allocation[]): Allocation[] {
+function withDependencies(copies: GroupCopies, allocs: Allocation[]): Allocation[] {
   const isAvailable = (key: string, group: string): boolean =>
-    allocs.some((alloc) => alloc.TaskGroup === group && jobKeyOf(alloc) === key) || isServed(view, key, group);
+    allocs.some((alloc) => alloc.TaskGroup === group && jobKeyOf(alloc) === key) || copies.isServed(key, group);
   const kept = allocs.filter((alloc) =>
     dependenciesOf(alloc.Job, alloc.TaskGroup).every(({ Namespace, Job: id, Group, Condition }) => {
       const key = jobKey(Namespace, id);
-      const job = view.get("jobs", key);
+      const job = copies.view.get("jobs", key);
       if (Condition === DependencyCondition.complete || !job || job.Type.endsWith("batch")) return true;
       const needed = job.TaskGroups.filter(({ Name, Count }) => Count > 0 && (!Group || Name === Group));
       return needed.every(({ Name }) => isAvailable(key, Name));
     }),
   );
-  return kept.length === allocs.length ? kept : withDependencies(view, kept);
+  return kept.length === allocs.length ? kept : withDependencies(copies, kept);
 }
 
 /** Only `start_first` allows two copies at once. Callers of a fixed port expect it on this machine. */
