@@ -359,8 +359,8 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     name: "an old copy returns in the new version during a pause",
     needs: ["isNarrow", "web", "deployAndHalt", "maintain"],
     file: `${RECONCILIATION}/reconciler.ts`,
-    before: "rollout.hasFailed || rollout.isPaused;",
-    after: "rollout.hasFailed;",
+    before: "(rollout.hasFailed || rollout.isPaused)",
+    after: "rollout.hasFailed",
   },
   {
     name: "an equal priority preempts",
