@@ -263,7 +263,8 @@ async function composeDown({ steppe, cluster }: Stage): Promise<void> {
   await until(async () => (await steppe.run("job scale blog web 0")).code === 0, "the end of the deployment");
   await steppe.shows("compose ps -p blog web", "stopped");
   await steppe.ok("job scale blog web 1");
-  await steppe.ok("compose down -p blog");
+  writeFileSync("base.yaml", "name: blog\nservices: { web: { image: a } }");
+  await steppe.ok("compose down -f base.yaml");
   await steppe.ok("job start -detach blog");
   const stops = ids.map(async (id) => (await cluster.api.get(`/v1/job/${id}`)).data.Stop);
   expect(await Promise.all(stops)).toEqual([false, true]);

@@ -94,7 +94,9 @@ export async function findReleased(
  */
 function refuseOtherProject(project: ReleasedProject, options: LoadOptions, changesAll: boolean): void {
   const { removed, isNamedAfterDirectory } = compareWithFile(project, options);
-  if (removed.length === 0 || !(isNamedAfterDirectory || changesAll)) return;
+  // A file for production often adds only a schedule, and `down` without that file still means the project.
+  const lacksService = removed.length === project.services.length || removed.some(({ job }) => job.Type === "service");
+  if (removed.length === 0 || !(isNamedAfterDirectory || (changesAll && lacksService))) return;
   const [name, others] = [project.name, removed.map(({ task }) => task.Name).join(", ")];
   const risk = changesAll ? "and this command acts on all" : "so the file may be another project's";
   const reason = `the project "${name}" has services that ${options.file} lacks (${others}), ${risk}. If that is intended, give -project-name ${name} and no file${process.env["COMPOSE_FILE"] ? ", also not in COMPOSE_FILE" : ""}`;
