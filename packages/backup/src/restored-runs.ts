@@ -1,5 +1,5 @@
 // A restore of the state does not undo what a Compose migration or launch has done, and does not end one at once.
-import { emptyGroup, jobKey, type ReadView, storedForm } from "@steppe/state";
+import { initialSummary, jobKey, type ReadView, storedForm } from "@steppe/state";
 import {
   type Allocation,
   AllocDesiredStatus,
@@ -8,7 +8,6 @@ import {
   isExclusiveRun,
   type Job,
   JobStatus,
-  type JobSummary,
   laterRunsMeta,
   laterRunsOf,
   ONE_OFF_META,
@@ -70,7 +69,7 @@ const isAddedService = (job: Job, { keys }: SavedRuns): boolean =>
 
 /** A job that only holds the notes on its runs. It has no copy, because the snapshot lacks its variables. */
 function asRecord(live: ReadView, job: Job): AddedRow[] {
-  const { Namespace, ID, CreateIndex } = job;
+  const { CreateIndex } = job;
   const record: Job = {
     ...job,
     Version: 0,
@@ -79,9 +78,7 @@ function asRecord(live: ReadView, job: Job): AddedRow[] {
     TaskGroups: job.TaskGroups.map((group) => ({ ...group, Count: 0 })),
   };
   const rows = notedRuns(live, job, record, { savedIDs: new Set(), isNews: true });
-  const Summary = Object.fromEntries(job.TaskGroups.map(({ Name }) => [Name, emptyGroup()]));
-  const Children = { Pending: 0, Running: 0, Dead: 0 };
-  const summary: JobSummary = { JobID: ID, Namespace, Summary, Children, CreateIndex, ModifyIndex: CreateIndex };
+  const summary = { ...initialSummary(live, record), CreateIndex, ModifyIndex: CreateIndex };
   return rows.length === 0 ? [] : [...rows, { table: "jobSummaries", row: summary }];
 }
 

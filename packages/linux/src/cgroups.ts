@@ -9,6 +9,7 @@ import { type CgroupUsage, usageInV1, usageInV2 } from "./cgroup-usage.js";
 import { errors } from "./errors.js";
 import { readKernelFile, setKernelFile } from "./kernel-file.js";
 import { limitProcesses } from "./process-limits.js";
+import { trySignal } from "./signals.js";
 
 export const ROOT = "/sys/fs/cgroup";
 export const PARENT = "steppe";
@@ -444,13 +445,7 @@ async function removeGroups(groups: readonly string[], clock: Clock): Promise<vo
 }
 
 async function emptyGroup(group: string, clock: Clock): Promise<void> {
-  for (const pid of processesOf(group)) {
-    try {
-      process.kill(pid, "SIGKILL");
-    } catch {
-      // The process has exited meanwhile.
-    }
-  }
+  for (const pid of processesOf(group)) trySignal(pid, "SIGKILL");
   const children = (await readdir(group, { withFileTypes: true })).filter((entry) => entry.isDirectory());
   await removeGroups(
     children.map(({ name }) => path.join(group, name)),

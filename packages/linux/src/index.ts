@@ -49,9 +49,10 @@ export {
   type ProcessStat,
   readProcessStat,
 } from "./process-stat.js";
-export { listPids, ProcessTable, type ProcessUsage } from "./process-table.js";
+export { childrenOf, listPids, ProcessTable, type ProcessUsage } from "./process-table.js";
 export { findPrograms, findLimitedProgram, findSetsid, isExecutable } from "./programs.js";
 export { quoted } from "./shell-words.js";
+export { trySignal } from "./signals.js";
 export { syncTree } from "./sync-tree.js";
 export {
   assertResolvesInside,

@@ -78,6 +78,18 @@ export async function listPids(): Promise<number[]> {
   return names.filter((name) => /^\d+$/.test(name)).map(Number);
 }
 
+/**
+ * The children of a process's first `threadsMax` threads, the oldest first. Unlike `ProcessTable`, this reads no other
+ * process, and includes the children that have exited and are not reaped yet.
+ */
+export async function childrenOf(pid: number, threadsMax: number = Infinity): Promise<number[]> {
+  const threads = (await readdir(`/proc/${pid}/task`).catch(() => [])).slice(0, threadsMax);
+  const lists = await Promise.all(
+    threads.map((thread) => readFile(`/proc/${pid}/task/${thread}/children`, "utf8").catch(() => "")),
+  );
+  return (lists.join(" ").match(/\d+/g) ?? []).map(Number);
+}
+
 /** Reads `status`, which is in kilobytes. `stat` and `statm` count pages, whose size differs between machines. */
 async function memoryOf(pid: number): Promise<Pick<ProcessUsage, "residentBytes" | "swapBytes">> {
   const text = await readFile(`/proc/${pid}/status`, "utf8").catch(() => "");

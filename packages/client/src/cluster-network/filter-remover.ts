@@ -11,7 +11,7 @@ import { mkdir, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
 
 import { closeDescriptors } from "@steppe/drivers";
-import { leaveService, quoted } from "@steppe/linux";
+import { leaveService, quoted, trySignal } from "@steppe/linux";
 import { VXLAN_DEVICE, VXLAN_PORT } from "@steppe/structs";
 
 import { FILTER_REMOVER } from "../fingerprint/secret-providers.js";
@@ -147,11 +147,7 @@ export class FilterRemover {
   }
 
   stop(): void {
-    try {
-      if (this.#supervisor?.pid) process.kill(-this.#supervisor.pid, "SIGKILL");
-    } catch {
-      // Both have exited.
-    }
+    if (this.#supervisor?.pid) trySignal(-this.#supervisor.pid, "SIGKILL");
     this.#supervisor = undefined;
   }
 }

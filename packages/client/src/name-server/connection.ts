@@ -3,6 +3,7 @@ import { mkdir, rm } from "node:fs/promises";
 import { connect, type Socket } from "node:net";
 import * as path from "node:path";
 
+import { trySignal } from "@steppe/linux";
 import { sleep, systemClock } from "@steppe/shared";
 import { findPackageFile } from "@steppe/shared/package-file";
 import { readMessages } from "@steppe/sidecar";
@@ -71,11 +72,7 @@ export class NameServerConnection {
   /** It holds the ports that its successor needs. The open connection shows that the ID is still its own. */
   #endStalledProcess(): void {
     for (const finish of this.#pending.values()) finish("its process does not respond");
-    try {
-      if (this.#pid !== undefined) process.kill(this.#pid, "SIGKILL");
-    } catch {
-      // It has just exited.
-    }
+    if (this.#pid !== undefined) trySignal(this.#pid, "SIGKILL");
     this.close();
   }
 }

@@ -4,6 +4,7 @@ import { dirname } from "node:path";
 import type { Readable, Writable } from "node:stream";
 
 import { closeDescriptors } from "@steppe/drivers";
+import { trySignal } from "@steppe/linux";
 import { BACKGROUND, type Clock } from "@steppe/shared";
 import { HEARTBEAT_MS } from "@steppe/sidecar";
 
@@ -62,11 +63,7 @@ export const startKept = (
 ): DetachedProcess => detach([...prefix, stateDirectory, ...nodeCommand(program), socketFile], cwd, { KEEPER });
 
 export function killKept(keeper: DetachedProcess | undefined): void {
-  try {
-    if (keeper?.pid) process.kill(-keeper.pid, "SIGKILL");
-  } catch {
-    // Both have exited.
-  }
+  if (keeper?.pid) trySignal(-keeper.pid, "SIGKILL");
 }
 
 /** Calls `onStall` when too many heartbeats in a row are missing. Counting them ignores a pause of the agent. */

@@ -1,8 +1,8 @@
 // Ends a command that runs in a container, with the processes that it has started. The engine's API cannot do that, so
 // the agent signals them itself, which works only with a local engine.
-import { readdir, readFile } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 
-import { isAlive, type ProcessStat, readProcessStat } from "@steppe/linux";
+import { childrenOf, isAlive, type ProcessStat, readProcessStat, trySignal } from "@steppe/linux";
 import { sleep, systemClock } from "@steppe/shared";
 
 const SHELLS = ["sh", "ash", "bash", "dash", "busybox"];
@@ -27,8 +27,8 @@ export async function killExec(pid: number, initPid: number): Promise<void> {
   if (POSTGRES.includes(await nameOf(initPid))) await endChildrenFirst(command);
   const rest = await descendantsOf(command);
   // The command goes first, so that a script takes no further step.
-  if (await isAlive(command)) send([command], "SIGKILL");
-  send(rest, "SIGKILL");
+  if (await isAlive(command)) trySignal(command.pid, "SIGKILL");
+  for (const { pid } of rest) trySignal(pid, "SIGKILL");
 }
 
 /**
@@ -41,13 +41,13 @@ async function endChildrenFirst(command: ProcessStat): Promise<void> {
     if (members.length === 0) return;
     const leaves = members.filter(({ hasChildren }) => !hasChildren);
     if (round === 0) await interruptShells([command, ...members.filter(({ hasChildren }) => hasChildren)]);
-    send(leaves, round < GRACE_ROUNDS ? "SIGINT" : "SIGKILL");
+    for (const { pid } of leaves) trySignal(pid, round < GRACE_ROUNDS ? "SIGINT" : "SIGKILL");
     await sleep(systemClock, ROUND_MS);
   }
 }
 
 async function interruptShells(parents: readonly ProcessStat[]): Promise<void> {
-  for (const parent of parents) if (await defersInterrupt(parent.pid)) send([parent], "SIGINT");
+  for (const parent of parents) if (await defersInterrupt(parent.pid)) trySignal(parent.pid, "SIGINT");
 }
 
 /** A shell that catches SIGINT waits for its children, and then runs no further command. Dash's subshells do not. */
@@ -65,30 +65,13 @@ async function descendantsOf(command: ProcessStat): Promise<Member[]> {
   if (!present || present.startTicks !== command.startTicks) return [];
   const groups = [present.group, present.foregroundGroup];
   const members: Member[] = [];
-  const pids = await childrenOf(command.pid);
+  const pids = (await childrenOf(command.pid)).reverse();
   for (const pid of pids) {
     const stat = await readProcessStat(pid);
     if (!stat || !groups.includes(stat.group)) continue;
     const children = await childrenOf(pid);
     members.push({ ...stat, hasChildren: children.length > 0 });
-    pids.push(...children);
+    pids.push(...children.reverse());
   }
   return members;
-}
-
-/** The youngest first. Unlike `ProcessTable`, this includes the children that have exited and are not collected yet. */
-async function childrenOf(pid: number): Promise<number[]> {
-  const threads = await readdir(`/proc/${pid}/task`).catch(() => []);
-  const lists = await Promise.all(threads.map((thread) => readOrEmpty(`/proc/${pid}/task/${thread}/children`)));
-  return lists.join(" ").split(" ").filter(Boolean).map(Number).reverse();
-}
-
-function send(processes: readonly ProcessStat[], signal: string): void {
-  for (const { pid } of processes) {
-    try {
-      process.kill(pid, signal);
-    } catch {
-      // The process has exited meanwhile.
-    }
-  }
 }

@@ -1,6 +1,6 @@
 import * as path from "node:path";
 
-import { isAlive, type ProcessIdentity, ProcessTable } from "@steppe/linux";
+import { isAlive, type ProcessIdentity, ProcessTable, trySignal } from "@steppe/linux";
 import { type Clock, type Logger, sleep } from "@steppe/shared";
 
 import { listSupervisors } from "./find-supervised.js";
@@ -32,13 +32,13 @@ export async function killOrphans(options: {
 
 async function killTree(supervisor: ProcessIdentity, clock: Clock): Promise<void> {
   const descendants = (await ProcessTable.read()).descendantsOf(supervisor.pid);
-  for (const { pid } of descendants) send(pid, "SIGTERM");
+  for (const { pid } of descendants) trySignal(pid, "SIGTERM");
   await waitForExit([supervisor, ...descendants], GRACE_MS, clock);
   for (const process of [...descendants, ...(await ProcessTable.read()).descendantsOf(supervisor.pid)])
-    if (await isAlive(process)) send(process.pid, "SIGKILL");
+    if (await isAlive(process)) trySignal(process.pid, "SIGKILL");
   // The supervisor now kills the daemons in the task's cgroup, which are not its descendants.
   await waitForExit([supervisor], GRACE_MS, clock);
-  if (await isAlive(supervisor)) send(supervisor.pid, "SIGKILL");
+  if (await isAlive(supervisor)) trySignal(supervisor.pid, "SIGKILL");
 }
 
 async function waitForExit(processes: readonly ProcessIdentity[], timeoutMs: number, clock: Clock): Promise<void> {
@@ -48,12 +48,4 @@ async function waitForExit(processes: readonly ProcessIdentity[], timeoutMs: num
 
 async function anyAlive(processes: readonly ProcessIdentity[]): Promise<boolean> {
   return (await Promise.all(processes.map(isAlive))).includes(true);
-}
-
-function send(pid: number, signal: string): void {
-  try {
-    process.kill(pid, signal);
-  } catch {
-    // The process has exited meanwhile.
-  }
 }

@@ -1,9 +1,9 @@
 import { type ChildProcess, type ChildProcessWithoutNullStreams, execFile, spawn } from "node:child_process";
-import { readFile, readlink } from "node:fs/promises";
+import { readlink } from "node:fs/promises";
 import * as os from "node:os";
 import { PassThrough } from "node:stream";
 
-import { isExecutable, quoted } from "@steppe/linux";
+import { childrenOf, isExecutable, quoted } from "@steppe/linux";
 import { sleep, systemClock } from "@steppe/shared";
 
 import type { ExecProcess, ExecRequest } from "../contract/driver.js";
@@ -110,9 +110,9 @@ async function resizeTerminal(child: ChildProcess, height: number, width: number
 /** Finds the terminal device that `script` created, which is the stdin of its child. */
 async function terminalOf(child: ChildProcess): Promise<string | undefined> {
   const { pid } = child;
+  if (pid === undefined) return undefined;
   for (let step = 0; step < TERMINAL_STEPS && child.exitCode === null && child.signalCode === null; step++) {
-    const children = await readFile(`/proc/${pid}/task/${pid}/children`, "utf8").catch(() => "");
-    for (const other of children.trim().split(" ").filter(Boolean)) {
+    for (const other of await childrenOf(pid)) {
       const device = await readlink(`/proc/${other}/fd/0`).catch(() => "");
       if (device.startsWith("/dev/pts/")) return device;
     }

@@ -1,6 +1,6 @@
 import { type SchedulerConfig, type TaskGroupSummary, makeRecord } from "@steppe/structs";
 import { SUMMARY_COUNTERS } from "../rules/derived.js";
-import { countChildren, emptyGroup } from "../rules/jobs/job-summary.js";
+import { emptyGroup, initialSummary } from "../rules/jobs/job-summary.js";
 import { type Job, jobKey, SCHEDULER_CONFIG_KEY } from "../schema/rows.js";
 import type { Txn } from "../txn.js";
 import { command } from "./command.js";
@@ -46,14 +46,7 @@ function reconcileSummary(txn: Txn, job: Job): void {
     const counter = SUMMARY_COUNTERS[alloc.ClientStatus];
     if (counter) group[counter]++;
   }
-  txn.put("jobSummaries", {
-    JobID: job.ID,
-    Namespace: job.Namespace,
-    Summary: groups,
-    Children: countChildren(txn, key),
-    CreateIndex: 0,
-    ModifyIndex: 0,
-  });
+  txn.put("jobSummaries", { ...initialSummary(txn, job), Summary: groups });
 }
 
 /** Changes nothing. Its entry marks the index at which the servers compare their states. */

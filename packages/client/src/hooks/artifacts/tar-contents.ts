@@ -5,11 +5,10 @@ import * as path from "node:path";
 import { isWithin, linuxErrors } from "@steppe/linux";
 import type { EntryData, ParseEvent } from "tar";
 
-import { damagedHeader, entryError, notTar, truncated, unsupportedType } from "./tar-errors.js";
+import { damagedHeader, entryError, notTar, SPECIAL_TYPES, truncated, unsupportedType } from "./tar-errors.js";
 
 const CHUNK_BYTES = 1024 * 1024;
 const BLOCK_BYTES = 512;
-const SPECIAL_TYPES = ["CharacterDevice", "BlockDevice", "FIFO"];
 const REPLACEMENT_CHARACTER = "\uFFFD";
 
 export interface TarContents {
@@ -35,7 +34,7 @@ export async function inspectTar(file: string): Promise<TarContents> {
     // A volume header is the archive's label, and no file.
     if (type === "TapeVolumeHeader") continue;
     found.hasSparseFiles ||= type === "SparseFile";
-    if (ignore || SPECIAL_TYPES.includes(type)) found.unsupported ??= unsupportedType({ path: entry, type });
+    if (ignore || type in SPECIAL_TYPES) found.unsupported ??= unsupportedType({ path: entry, type });
     found.files++;
     if (type !== "Link" && undecodable.has(entry))
       throw new Error(`two entries would get the name ${entry}, because their names are not UTF-8: rename them`);

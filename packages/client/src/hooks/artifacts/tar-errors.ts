@@ -4,7 +4,8 @@ import type { EntryData } from "tar";
 
 const PACK_AGAIN = "check the source, or pack the archive again";
 
-const TYPE_NAMES: Readonly<Record<string, string>> = {
+/** The types that the library knows and does not unpack, as a message names them. */
+export const SPECIAL_TYPES: Readonly<Record<string, string>> = {
   CharacterDevice: "a device",
   BlockDevice: "a device",
   FIFO: "a named pipe",
@@ -26,7 +27,7 @@ export const damagedHeader = (previous: string | undefined, cause: unknown): Err
 
 export const unsupportedType = ({ path, type }: Pick<EntryData, "path" | "type">): Error =>
   new Error(
-    `the entry ${path} is ${TYPE_NAMES[type] ?? "of a type"} that cannot be unpacked: pack the archive without it`,
+    `the entry ${path} is ${SPECIAL_TYPES[type] ?? "of a type"} that cannot be unpacked: pack the archive without it`,
   );
 
 const CONFLICT = "conflicts with another entry, which makes a file of a directory or the reverse: remove one of them";

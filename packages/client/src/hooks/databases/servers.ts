@@ -2,7 +2,7 @@
 import { readdir, readFile, readlink } from "node:fs/promises";
 import { posix } from "node:path";
 
-import { mountNamespaceOf, readListeners } from "@steppe/linux";
+import { childrenOf, mountNamespaceOf, readListeners } from "@steppe/linux";
 
 interface Product {
   /** Matches the name of the server's process. */
@@ -72,7 +72,7 @@ export async function inspectContainer(root: number): Promise<Container> {
     if (server) servers.push(server, ...(await adoptedServers(server)));
     else {
       others.push(name);
-      pids.push(...(await childrenOf(pid)).slice(0, PROCESSES_MAX - pids.length));
+      pids.push(...(await childrenOf(pid, THREADS_MAX)).slice(0, PROCESSES_MAX - pids.length));
     }
   }
   const programs = others.filter((name) => !WRAPPER.test(name));
@@ -91,7 +91,7 @@ export async function inspectContainer(root: number): Promise<Container> {
 /** A script that starts one server in the background and then executes another leaves the first as that one's child. */
 async function adoptedServers(parent: Server): Promise<Server[]> {
   const servers: Server[] = [];
-  for (const pid of (await childrenOf(parent.pid)).slice(0, PROCESSES_MAX)) {
+  for (const pid of (await childrenOf(parent.pid, THREADS_MAX)).slice(0, PROCESSES_MAX)) {
     const name = (await read(`/proc/${pid}/comm`)).trim();
     if (PRODUCTS[parent.product]?.program.test(name) && (await isWorker(pid, parent))) continue;
     const server = await serverOf(pid, name);
@@ -129,13 +129,6 @@ async function serverOf(pid: number, name: string): Promise<Server | undefined> 
     return { product, directory, pid, port, log: log ?? (isIdle ? "" : undefined) };
   }
   return undefined;
-}
-
-/** `ProcessTable` would read every process of the machine, several times a second. */
-async function childrenOf(pid: number): Promise<number[]> {
-  const threads = (await list(`/proc/${pid}/task`)).slice(0, THREADS_MAX);
-  const lists = await Promise.all(threads.map((thread) => read(`/proc/${pid}/task/${thread}/children`)));
-  return (lists.join(" ").match(/\d+/g) ?? []).map(Number);
 }
 
 const isReachable = async (pid: number): Promise<boolean> =>

@@ -1,4 +1,6 @@
 import type { JobSummary, TaskGroupSummary } from "@steppe/structs";
+import { type Job, jobKey } from "../../schema/rows.js";
+import type { ReadView } from "../../schema/read-view.js";
 import type { Txn } from "../../txn.js";
 import type { GroupDelta, JobDelta } from "./job-delta.js";
 
@@ -38,21 +40,25 @@ export function updateSummary(txn: Txn, key: string, delta: JobDelta): void {
 function newSummary(txn: Txn, key: string, delta: JobDelta): JobSummary | undefined {
   if (!delta.groupNames) return undefined;
   const job = txn.get("jobs", key);
-  if (!job) return undefined;
+  return job && initialSummary(txn, job);
+}
+
+/** The summary of a job without allocations. Writing it sets its indexes. */
+export function initialSummary(view: Pick<ReadView, "byIndex">, job: Job): JobSummary {
   return {
     JobID: job.ID,
     Namespace: job.Namespace,
-    Summary: {},
-    Children: countChildren(txn, key),
+    Summary: Object.fromEntries(job.TaskGroups.map(({ Name }) => [Name, emptyGroup()])),
+    Children: countChildren(view, jobKey(job.Namespace, job.ID)),
     CreateIndex: 0,
     ModifyIndex: 0,
   };
 }
 
 /** Counts children by status. A parent that was purged and registered again can already have some. */
-export function countChildren(txn: Txn, key: string): JobSummary["Children"] {
+function countChildren(view: Pick<ReadView, "byIndex">, key: string): JobSummary["Children"] {
   const children = { Pending: 0, Running: 0, Dead: 0 };
-  for (const child of txn.byIndex("jobs", "byParent", key)) {
+  for (const child of view.byIndex("jobs", "byParent", key)) {
     const counter = CHILD_COUNTERS[child.Status];
     if (counter) children[counter]++;
   }
