@@ -1,4 +1,5 @@
 import { readFile } from "node:fs/promises";
+import type { Socket } from "node:net";
 
 import { inBackground, sleep, systemClock } from "@steppe/shared";
 
@@ -13,9 +14,13 @@ interface ExecState {
   readonly Pid: number;
 }
 
-/** After a command's streams have closed, its exit code is polled this many times. */
-const EXIT_POLLS = 100;
-const EXIT_POLL_MS = 50;
+type Inspect = () => Promise<ExecState>;
+
+/** A command's PID, or its exit code after its streams have closed, is polled this many times. */
+const POLLS = 100;
+const POLL_MS = 50;
+/** An interrupted command runs on while the engine is asked for its container. */
+const CONTAINER_TIMEOUT_MS = 2000;
 const UNKNOWN_EXIT = 255;
 
 /** Runs a command in a container through the engine's exec API. @throws the engine client's errors */
@@ -45,6 +50,7 @@ export async function startContainerExec(
     { path: `/exec/${id}/start`, body: { Detach: false, Tty: tty } },
     { tty, isRunning: async (timeoutMs) => (await inspect({ timeoutMs })).Running },
   );
+  let killed: Promise<void> | undefined;
   return {
     stdin,
     stdout,
@@ -54,28 +60,42 @@ export async function startContainerExec(
       await engine.json({ method: "POST", path: `/exec/${id}/resize?h=${height}&w=${width}` });
     },
     kill: () => {
-      // It fails if the command, its container or the engine has exited meanwhile.
-      const killed = killCommand(engine, containerId, inspect).catch(() => undefined);
+      // Two kills at once would continue each other's stopped processes.
+      killed ??= findPid(inspect, socket)
+        .then((pid) => killCommand(engine, containerId, pid))
+        // It fails if the command has exited meanwhile.
+        .catch(() => undefined);
       inBackground(killed.then(() => socket.destroy()));
     },
   };
 }
 
-async function exitCode(inspect: () => Promise<ExecState>): Promise<number> {
-  for (let step = 0; step < EXIT_POLLS; step++) {
+async function exitCode(inspect: Inspect): Promise<number> {
+  for (let step = 0; step < POLLS; step++) {
     const state = await inspect().catch(() => undefined);
     if (state === undefined) return UNKNOWN_EXIT;
     if (!state.Running) return state.ExitCode ?? UNKNOWN_EXIT;
-    await sleep(systemClock, EXIT_POLL_MS);
+    await sleep(systemClock, POLL_MS);
   }
   return UNKNOWN_EXIT;
 }
 
-async function killCommand(engine: Engine, containerId: string, inspect: () => Promise<ExecState>): Promise<void> {
-  const state = await inspect();
-  if (!state.Running || state.Pid <= 0) return;
+/** The engine opens the streams before it starts the command, and one request can fail although the command runs. */
+async function findPid(inspect: Inspect, socket: Socket): Promise<number | undefined> {
+  for (let step = 0; step < POLLS; step++) {
+    const state = await inspect().catch(() => undefined);
+    if (state?.Running && state.Pid > 0) return state.Pid;
+    if (socket.destroyed || (state?.Running === false && state.ExitCode !== null)) return undefined;
+    await sleep(systemClock, POLL_MS);
+  }
+  return undefined;
+}
+
+async function killCommand(engine: Engine, containerId: string, pid: number | undefined): Promise<void> {
   // The PID may be from a remote engine or may have been reused, so check that it is in the container.
-  if (!(await readFile(`/proc/${state.Pid}/cgroup`, "utf8")).includes(containerId)) return;
-  const container = await engine.json<{ State: { Pid: number } }>({ path: `/containers/${containerId}/json` });
-  await killExec(state.Pid, container.State.Pid);
+  if (pid === undefined || !(await readFile(`/proc/${pid}/cgroup`, "utf8")).includes(containerId)) return;
+  const container = await engine
+    .json<{ State: { Pid: number } }>({ path: `/containers/${containerId}/json`, timeoutMs: CONTAINER_TIMEOUT_MS })
+    .catch(() => undefined);
+  await killExec(pid, container?.State.Pid);
 }

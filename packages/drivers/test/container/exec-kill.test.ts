@@ -1,4 +1,4 @@
-// Local processes stand in for those of a container. test/release/compose/data-guide.test.ts has PostgreSQL itself.
+// Local processes stand in for those of a container. ../docker/postgres-commands.system.test.ts has PostgreSQL itself.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { copyFileSync, mkdtempSync, readFileSync } from "node:fs";
@@ -38,6 +38,10 @@ test.each(["postgres", "nginx"])(
       expect(await outputAfterKill(init, shell, "sleep 600 | cat; echo next", "cat sleep")).toBe("");
   },
 );
+
+test.each(["postgres", "nginx"])("beside %s, a child in another process group ends too", async (init) => {
+  expect(await outputAfterKill(init, "sh", "timeout 600 sleep 600; echo next", "sleep timeout")).toBe("");
+});
 
 test.each([
   ["postgres", "collected\n"],
