@@ -21,6 +21,7 @@ export interface ImageDetails {
       readonly Retries?: number;
     } | null;
     readonly Cmd?: readonly string[] | null;
+    readonly Entrypoint?: readonly string[] | null;
     readonly Env?: readonly string[] | null;
     readonly Shell?: readonly string[] | null;
     readonly StopSignal?: string;

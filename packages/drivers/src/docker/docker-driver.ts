@@ -49,6 +49,7 @@ import type {
 import { errors } from "../contract/errors.js";
 import { type Engine, type EngineVersion, isPodman } from "../engine/engine.js";
 import { Attachments } from "./attachments.js";
+import { hasInit, startsPostgres } from "./default-init.js";
 import { copyToVolumes } from "./image-volumes.js";
 import { findKeptImage, keepImage, withKeptVolumes } from "./kept-state.js";
 import { assertEngineSupports } from "./podman-service.js";
@@ -160,7 +161,10 @@ export class DockerDriver implements Driver {
     const kept = likeCompose ? await findKeptImage(engine, task) : undefined;
     const digests = kept === undefined ? reader.strings("image_digests") : [kept];
     const id = loaded ?? (await this.#ensureImage(images, digests, reader, task));
-    const HostConfig = { ...(await this.#defaultProcessLimit(engine, version)), ...spec.HostConfig, Tmpfs };
+    const mayAddInit = reader.values["init"] === undefined && hasInit(version);
+    const addsInit = mayAddInit && startsPostgres(spec, (await inspectImage(engine, id))?.Config);
+    const defaults = { ...(await this.#defaultProcessLimit(engine, version)), ...(addsInit && { Init: true }) };
+    const HostConfig = { ...defaults, ...spec.HostConfig, Tmpfs };
     // `docker ps` and monitoring show the image as it is named here. Podman could resolve a short name differently.
     const isNamed = loaded === undefined && !isPodman(version) && (await inspectImage(engine, image))?.Id === id;
     const withImage = { ...spec, HostConfig, Image: isNamed ? image : id };

@@ -213,7 +213,12 @@ export const DOCKER_TASK_FIELDS: TaskFields<"docker"> = {
   },
   tty: { kind: "boolean", byDefault: "false", about: "Give the task a terminal." },
   interactive: { kind: "boolean", byDefault: "false", about: "Keep stdin open." },
-  init: { kind: "boolean", byDefault: "false", about: "Run the engine's init as the first process." },
+  init: {
+    kind: "boolean",
+    byDefault: "false",
+    about: "Run the engine's init as the first process.",
+    differs: "Unless it is `false`, PostgreSQL gets Docker's init, because an orphan that dies would crash it.",
+  },
   labels: { kind: "map", about: "Labels of the container." },
   logging: {
     kind: "blocks",
