@@ -4,6 +4,7 @@ import { createServer } from "node:http";
 import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
+import { text } from "node:stream/consumers";
 import { promisify } from "node:util";
 
 import { expect } from "@jest/globals";
@@ -92,7 +93,7 @@ async function composeProjects({ steppe, cluster }: Stage): Promise<void> {
   // Its job finds no node, so the command ends when the test stops that.
   for (const [flags, parts] of [
     [
-      "-t -u 7 -w /srv -e A=b --entrypoint 'sh -c' --rm --no-deps",
+      "-t -i=false -u 7 -w /srv -e A=b --entrypoint 'sh -c' --rm --no-deps",
       ['"tty":true', '"User":"7"', '"work_dir":"/srv"', '"environment.A":"b"', '"entrypoint.2":"-c"'],
     ],
     ["-T -i=false", ['"interactive":false,"tty":false', '"Disabled":true']],
@@ -165,6 +166,8 @@ async function oldPasswords({ steppe }: Stage): Promise<void> {
     await steppe.ok("job run bank.json");
   }
   const rollback = "compose rollback -p bank -keep db -dry-run";
+  await steppe.fails("port-forward bank db", "a port after db, such as 15432:5432");
+  await steppe.fails("port-forward bank 5432", 'name one of the groups of job "bank" before the port: db, web');
   await steppe.fails(rollback, "web would get old values: PASSWORD");
   await steppe.shows(`${rollback} -allow old-values`, "web returns");
   await steppe.ok("job stop -purge bank");
@@ -179,6 +182,20 @@ async function publishedPorts({ steppe }: Stage): Promise<void> {
   // This refusal comes after the project has been found.
   await steppe.fails("compose run -p 2024 -allow all web", "-allow needs shared-data");
   await steppe.ok("job stop -purge -detach 2024");
+}
+
+/** In a terminal, a pager would wait for a key for ever. */
+async function terminalsWithoutKeys(): Promise<void> {
+  const printed = async (command: string, input: "ignore" | "pipe"): Promise<string> => {
+    const words = [program, ...wordsOf(`${command} sh -c 'test -t 1 && echo terminal || echo plain'`)];
+    const child = spawn(process.execPath, words, { env: process.env, stdio: [input, "pipe", "inherit"] });
+    child.stdin?.end();
+    return (await Promise.all([text(child.stdout!), once(child, "close")]))[0].trim();
+  };
+  expect(await printed("compose exec -p blog -t web", "ignore")).toBe("plain");
+  expect(await printed("compose exec -p blog -t web", "pipe")).toBe("plain");
+  expect(await printed("alloc exec -t -job blog", "ignore")).toBe("plain");
+  expect(await printed("alloc exec -t -job blog", "pipe")).toContain("terminal");
 }
 
 async function forwardedPorts({ steppe, cluster }: Stage): Promise<void> {
@@ -317,6 +334,7 @@ async function registryLogins({ steppe }: Stage): Promise<void> {
 export const composeCommandAreas = [
   composeProjects,
   composeServices,
+  terminalsWithoutKeys,
   forwardedPorts,
   forwardedCopies,
   composeDown,

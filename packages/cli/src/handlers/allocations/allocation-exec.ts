@@ -12,6 +12,7 @@ import { targetJob } from "../../objects/target.js";
 import { type ApiRequest, byId } from "../../request.js";
 import { loadAllocation, targetAllocation, taskOf } from "./allocation.js";
 import { EscapeFilter } from "./escape.js";
+import { choosesTerminal } from "./terminal-choice.js";
 
 /** A WebSocket message from the node agent. The endpoint table does not describe these. */
 interface Frame {
@@ -52,12 +53,13 @@ export async function runJobAction(invocation: Invocation): Promise<number> {
 
 /** Connects the terminal to a remote command over a WebSocket, until the command exits. */
 export async function connectTerminal(
-  { api, flags }: Invocation,
+  invocation: Invocation,
   endpoint: "execAllocation" | "runJobAction",
   { id, query }: ApiRequest<"execAllocation">,
   moreHeaders: Readonly<Record<string, string>> = {},
 ): Promise<number> {
-  const tty = flags.optionalSwitch("t") ?? (process.stdin.isTTY === true && process.stdout.isTTY === true);
+  const { api, flags } = invocation;
+  const tty = choosesTerminal(invocation);
   const interactive = flags.optionalSwitch("i") ?? true;
   const escape = flags.text("e") ?? "~";
   if (escape !== "none" && !/^[!-~]$/.test(escape))
@@ -137,7 +139,8 @@ function runSession(socket: Socket, { tty, interactive, filter, address }: Termi
     socket.on("open", () => {
       failWhenSilent(socket, reject);
       if (tty) {
-        stdin.setRawMode?.(true);
+        // Without a reader of the keys, raw mode would only disable Ctrl-C.
+        if (interactive) stdin.setRawMode?.(true);
         const resize = (): void => send({ tty_size: { height: stdout.rows, width: stdout.columns } });
         resize();
         stdout.on("resize", resize);

@@ -1,10 +1,10 @@
 // The flags that `compose exec` and `compose run` share.
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
+import { choosesTerminal } from "../allocations/terminal-choice.js";
 
-export const usesTerminal = ({ flags }: Invocation): boolean =>
-  !flags.switch("no-tty") &&
-  (flags.optionalSwitch("t") ?? (process.stdin.isTTY === true && process.stdout.isTTY === true));
+export const usesTerminal = (invocation: Invocation, hasKeys?: () => boolean): boolean =>
+  !invocation.flags.switch("no-tty") && choosesTerminal(invocation, hasKeys);
 
 /** The error omits the word, which may be a secret. */
 export function environmentOf({ flags, command }: Invocation): [name: string, value: string][] {

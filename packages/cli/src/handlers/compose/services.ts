@@ -8,6 +8,7 @@ import type { Invocation } from "../../invocation.js";
 import { byId } from "../../request.js";
 import { commandFor, EXIT } from "../../waiting/verdict.js";
 import { connectTerminal } from "../allocations/allocation-exec.js";
+import { isTypedByUser } from "../allocations/terminal-choice.js";
 import { stopJob } from "../jobs/job-actions.js";
 import { showJobLogs } from "../jobs/job-logs.js";
 import { restartJob } from "../jobs/job-restart.js";
@@ -113,7 +114,8 @@ export async function exec(invocation: Invocation): Promise<number> {
   const headers = { [EXEC_ENVIRONMENT_HEADER]: variables.toString("base64") };
   try {
     return await connectTerminal(
-      invocation.with([], { t: usesTerminal(invocation) }),
+      // As in Docker Compose, a pipe gets no terminal either. The input of a cron job is an empty pipe.
+      invocation.with([], { t: usesTerminal(invocation, isTypedByUser) }),
       "execAllocation",
       request,
       headers,
