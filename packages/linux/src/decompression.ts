@@ -15,16 +15,19 @@ const XZ_MEMORY_MAX = "512MiB";
 /** What `zstd --long=31` writes. Only the part of the window that has been filled takes memory. */
 const ZSTD_WINDOW_LOG_MAX = 31;
 
+/** In hexadecimal. A zstd stream can also begin with a skippable frame, as that of `pzstd` does. */
 const MAGIC_NUMBERS = [
-  ["gz", "1f8b08"],
-  ["bz2", "425a68"],
-  ["xz", "fd377a585a00"],
-  ["zst", "28b52ffd"],
+  ["gz", /^1f8b08/],
+  ["bz2", /^425a68/],
+  ["xz", /^fd377a585a00/],
+  ["zst", /^(28b52ffd|5.2a4d18)/],
 ] as const;
+/** What `compressionOf` needs to see. */
+export const MAGIC_BYTES_MAX = 6;
 
 /** The compression of a file that starts with these bytes. */
 export const compressionOf = (start: Buffer): Compression | undefined =>
-  MAGIC_NUMBERS.find(([, hex]) => start.toString("hex", 0, hex.length / 2) === hex)?.[0];
+  MAGIC_NUMBERS.find(([, magic]) => magic.test(start.toString("hex", 0, MAGIC_BYTES_MAX)))?.[0];
 
 export const DECOMPRESSORS: Readonly<Record<Compression, (packed: Readable) => Promise<Readable> | Readable>> = {
   gz: (packed) => chained(packed, createGunzip()),

@@ -13,7 +13,7 @@ export {
 } from "./cgroups.js";
 export { ContainerCgroups } from "./container-cgroups.js";
 export type { CgroupUsage } from "./cgroup-usage.js";
-export { type Compression, compressionOf, DECOMPRESSORS } from "./decompression.js";
+export { type Compression, compressionOf, DECOMPRESSORS, MAGIC_BYTES_MAX } from "./decompression.js";
 export {
   type DiskSpace,
   diskSpace,

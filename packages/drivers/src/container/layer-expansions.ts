@@ -1,7 +1,7 @@
 // Reads an image's layers from its registry, and stores none of them, to learn how early its pull must be aborted.
 import { json } from "node:stream/consumers";
 
-import type { Clock } from "@steppe/shared";
+import { type Clock, errorMessage, Semaphore } from "@steppe/shared";
 
 import type { Engine } from "../engine/engine.js";
 import { LAYER_BYTES_MAX } from "./content-digests.js";
@@ -18,8 +18,9 @@ import {
 import { EXPANSION_BYTES_MAX, largestExpansion } from "./buffer-expansion.js";
 
 const CACHED_LAYERS_MAX = 1000;
-const PROXY_ADVICE =
-  "The agent assumes the worst layer, because it cannot reach the registry: give the agent the engine's HTTPS_PROXY, with its login";
+const READS_AT_ONCE = 4;
+const ASSUMPTION = "The agent assumes the worst layer, because it cannot read the image in its registry";
+const PROXY_ADVICE = "give the agent the engine's HTTPS_PROXY, with its login";
 
 interface Pull extends Pick<PulledImage, "credentials" | "timeoutMs"> {
   readonly image: string;
@@ -29,8 +30,14 @@ interface Pull extends Pick<PulledImage, "credentials" | "timeoutMs"> {
 
 interface Listing {
   readonly repository: Repository;
-  readonly layers: NonNullable<Manifest["layers"]>;
+  /** Those of the layers. The engine goes by a layer's first bytes, so its media type says nothing. */
+  readonly digests: readonly string[];
 }
+
+const assumeWorst = (error: unknown): Expansion => ({
+  bytes: EXPANSION_BYTES_MAX,
+  advice: `${ASSUMPTION}: ${errorMessage(error)}`,
+});
 
 export class LayerExpansions {
   /** By repository and digest, so that one registry cannot speak for another's layer. */
@@ -43,51 +50,55 @@ export class LayerExpansions {
   ) {}
 
   /**
-   * The `largestExpansion` of the image's layers. If only the engine can reach the registry, that is the worst of zstd.
-   * If the manifest cannot be read for another reason, it is 0, so that the engine's pull reports that reason.
+   * The `largestExpansion` of the image's layers. A manifest or a layer that cannot be read counts as the worst of
+   * zstd, because the engine may be able to read it. The worst of bzip2 would refuse the image on most nodes.
    */
-  async largestOf(pull: Pull, ended: AbortSignal): Promise<Expansion> {
+  async largestOf(pull: Pull, ended: AbortSignal, onlyBzip2: boolean): Promise<Expansion> {
     const endMs = this.clock.monotonicMs() + pull.timeoutMs;
     const isOver = (): boolean => ended.aborted || this.clock.monotonicMs() >= endMs;
-    const list = (credentials: Pull["credentials"]): Promise<Listing | "hidden" | undefined> =>
-      this.#list({ ...pull, credentials }).catch(() => undefined);
-    const listing =
-      (await list(pull.credentials)) ?? (pull.softFail && pull.credentials ? await list(undefined) : undefined);
-    if (!listing) return { bytes: 0 };
-    if (listing === "hidden") return { bytes: EXPANSION_BYTES_MAX, advice: PROXY_ADVICE };
-    let largest = 0;
-    for (const { digest, mediaType } of listing.layers) {
+    const listing = await this.#list(pull)
+      .catch((error: unknown) => {
+        if (!pull.softFail || !pull.credentials) throw error;
+        return this.#list({ ...pull, credentials: undefined });
+      })
+      .catch(assumeWorst);
+    if ("bytes" in listing) return listing;
+    const reads = new Semaphore(READS_AT_ONCE);
+    const measure = async (digest: string): Promise<number> => {
       const key = `${repositoryOf(parseReference(pull.image).name)}@${digest}`;
-      // The engine goes by a layer's first bytes, so the media type counts only if they cannot be read.
-      const assumed = /zstd$/.test(String(mediaType)) ? EXPANSION_BYTES_MAX : 0;
-      const bytes = this.#cache.get(key) ?? (await read(listing.repository, digest, isOver).catch(() => undefined));
-      if (bytes !== undefined) this.#remember(key, bytes);
-      largest = Math.max(largest, bytes ?? assumed);
-    }
-    return { bytes: largest };
+      const bytes = this.#cache.get(key) ?? (await read(listing.repository, digest, isOver, onlyBzip2));
+      if (bytes > 0 || !onlyBzip2) this.#remember(key, bytes);
+      return bytes;
+    };
+    const expansions = await Promise.all(
+      listing.digests.map((digest) => reads.run(() => measure(digest)).then((bytes) => ({ bytes }), assumeWorst)),
+    );
+    return expansions.reduce((largest, each) => (each.bytes > largest.bytes ? each : largest), { bytes: 0 });
   }
 
   /** The layers that the engine may unpack. It unpacks none of an image that it has. */
-  async #list({ image, credentials, timeoutMs }: Pull): Promise<Listing | "hidden"> {
+  async #list({ image, credentials, timeoutMs }: Pull): Promise<Listing> {
     const { engine, send } = this;
     const { name, tag } = parseReference(image);
     const repository = new Repository({ engine, send, name, tag, credentials, timeoutMs, skipsVerification: false });
     try {
       await repository.connect();
     } catch (error) {
-      if (repository.needsProxyLogin) return "hidden";
-      throw error;
+      throw repository.needsProxyLogin ? new Error(PROXY_ADVICE, { cause: error }) : error;
     }
+    // A task with `latest` pulls at each start, mostly the image that the engine has.
+    const current = await repository.digestOf(tag).catch(() => undefined);
+    if (current !== undefined && (await inspectImage(engine, `${name}@${current}`))) return { repository, digests: [] };
     const readManifest = async (path: string): Promise<Manifest> =>
       (await json(await repository.get(path, DOCUMENT_BYTES_MAX))) as Manifest;
     const { Arch } = await engine.json<{ Arch?: string }>({ path: "/version" });
     const fits = (architecture: string | undefined): boolean => (architecture ?? Arch) === Arch;
-    let layers: Listing["layers"] = [];
-    for await (const { config, layers: own = [] } of platformManifests(tag, readManifest, fits)) {
+    let digests: string[] = [];
+    for await (const { config, layers = [] } of platformManifests(tag, readManifest, fits)) {
       if (await inspectImage(engine, checked(config?.digest))) continue;
-      layers = layers.concat(own.map((layer) => ({ ...layer, digest: checked(layer.digest) })));
+      digests = digests.concat(layers.map(({ digest }) => checked(digest)));
     }
-    return { repository, layers };
+    return { repository, digests: [...new Set(digests)] };
   }
 
   #remember(key: string, bytes: number): void {
@@ -97,13 +108,21 @@ export class LayerExpansions {
   }
 }
 
-async function read(repository: Repository, digest: string, isOver: () => boolean): Promise<number | undefined> {
-  if (isOver()) return undefined;
+async function read(
+  repository: Repository,
+  digest: string,
+  isOver: () => boolean,
+  onlyBzip2: boolean,
+): Promise<number> {
+  const assertNeeded = (): void => {
+    if (isOver()) throw new Error("the pull has ended, or has taken too long");
+  };
+  assertNeeded();
   async function* chunks(): AsyncGenerator<Buffer> {
     for await (const chunk of await repository.get(`blobs/${digest}`, LAYER_BYTES_MAX)) {
-      if (isOver()) throw new Error("the layer is no longer needed");
+      assertNeeded();
       yield chunk as Buffer;
     }
   }
-  return await largestExpansion(chunks());
+  return await largestExpansion(chunks(), onlyBzip2);
 }

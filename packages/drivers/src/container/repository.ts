@@ -25,7 +25,7 @@ const MANIFEST_TYPES = [
 export interface Manifest {
   readonly manifests?: readonly { readonly digest: string; readonly platform?: { readonly architecture?: string } }[];
   readonly config?: { readonly digest: string };
-  readonly layers?: readonly { readonly digest: string; readonly mediaType?: string }[];
+  readonly layers?: readonly { readonly digest: string }[];
 }
 
 export interface PulledImage {
@@ -128,11 +128,23 @@ export class Repository {
   }
 
   async get(rest: string, bytesMax: number): Promise<Readable> {
+    return (await this.#request("GET", rest, bytesMax)).body;
+  }
+
+  /** The digest of the tag's manifest. Unlike a GET, this does not count against Docker Hub's limit of pulls. */
+  async digestOf(tag: string): Promise<string> {
+    const { headers, body } = await this.#request("HEAD", `manifests/${encodeURIComponent(tag)}`, DOCUMENT_BYTES_MAX);
+    body.destroy();
+    return checked(headers["docker-content-digest"]);
+  }
+
+  async #request(method: string, rest: string, bytesMax: number): ReturnType<ImageSource["sendToRegistry"]> {
     const url = new URL(`/v2/${this.#path}/${rest}`, this.#origin);
     for (let isRetry = false; ; isRetry = true) {
       const headers = { Accept: MANIFEST_TYPES.join(", "), ...this.#authorization };
-      const { status, headers: received, body } = await this.#send(url, { headers, bytesMax });
-      if (status === 200) return body;
+      const response = await this.#send(url, { method, headers, bytesMax });
+      const { status, headers: received, body } = response;
+      if (status === 200) return response;
       body.destroy();
       if (status !== 401 || isRetry) throw new Error(`${url.host} has responded with status ${status}`);
       this.#authorization = await this.#authorize(received["www-authenticate"] ?? "");

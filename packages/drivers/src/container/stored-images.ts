@@ -8,6 +8,7 @@
 import { createHash } from "node:crypto";
 import { Readable } from "node:stream";
 
+import { compressionOf, MAGIC_BYTES_MAX } from "@steppe/linux";
 import { type Clock, errorMessage, pause, Semaphore } from "@steppe/shared";
 import { type ImageBlob, parseImageReference, STORED_IMAGE_PREFIX } from "@steppe/structs";
 
@@ -243,10 +244,24 @@ async function* archiveOf(
   read: (blob: ImageBlob) => Promise<AsyncIterable<Buffer>>,
 ): AsyncGenerator<Buffer> {
   for (const blob of distinct(blobs.filter((_, at) => at === 0 || at > skipped)))
-    yield* entry(pathOf(blob), blob.Bytes, () => read(blob));
+    yield* entry(pathOf(blob), blob.Bytes, async () => uncompressed(await read(blob)));
   for (const [path, text] of Object.entries(listsOf(blobs, tag)))
     yield* entry(path, text.length, () => [Buffer.from(text)]);
   yield Buffer.alloc(2 * BLOCK_BYTES);
+}
+
+/**
+ * The room for a load is estimated from the sizes of its layers. An engine would unpack a compressed one to any size,
+ * before it finds that the digest is wrong. The servers do not read the layers, so they accept such a file.
+ */
+async function* uncompressed(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  let start = Buffer.alloc(0);
+  for await (const chunk of chunks) {
+    if (start.length < MAGIC_BYTES_MAX) start = Buffer.concat([start, chunk.subarray(0, MAGIC_BYTES_MAX)]);
+    if (compressionOf(start))
+      throw new Error("a stored layer is compressed twice: push the image again, as `docker save` writes it");
+    yield chunk;
+  }
 }
 
 const distinct = (blobs: readonly ImageBlob[]): ImageBlob[] => [

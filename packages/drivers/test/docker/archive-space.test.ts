@@ -1,4 +1,6 @@
 // The room for a task's own archive. An engine cannot be stopped while it unpacks one.
+import { zstdCompressSync } from "node:zlib";
+
 import { afterEach, expect, test } from "@jest/globals";
 
 import { archiveOf, digestOf, imageOf, layerOf } from "../../../../test/support/images/archives.js";
@@ -13,6 +15,8 @@ afterEach(closeStandIns);
 
 const RANDOM = imageOf(layerOf("random", 100_000));
 const ZEROS = imageOf(Buffer.alloc(1_000_000));
+const SKIPPABLE_FRAME = Buffer.from("502a4d1800000000", "hex");
+const FRAMED = imageOf(Buffer.concat([SKIPPABLE_FRAME, zstdCompressSync(ZEROS.layers[0])]));
 
 /** A load takes the room of its layers. The margin is 20,000 bytes. The `unused` images can be removed. */
 async function startNode(free: number, image: typeof RANDOM, unused: (typeof RANDOM)[] = []) {
@@ -46,6 +50,7 @@ async function startNode(free: number, image: typeof RANDOM, unused: (typeof RAN
 test.each([
   ["only the archive fits", RANDOM, "classic"],
   ["a small archive has a large compressed layer", ZEROS, "containerd"],
+  ["a large zstd layer begins with a skippable frame", FRAMED, "classic"],
 ] as const)("the engine gets no archive if %s", async (_name, image, layout) => {
   const node = await startNode(200_000, image);
   await expect(node.load(archiveOf(image, layout))).rejects.toMatchObject({ code: "noRoomForImage" });

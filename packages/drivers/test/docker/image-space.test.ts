@@ -21,7 +21,11 @@ const BASE = layerOf("base", 100_000);
 const [WEB, TICK] = ["web", "tick"].map((name) => imageOf(BASE, layerOf(name)));
 const OTHER = imageOf(layerOf("other", 100_000));
 const SMALL = imageOf(layerOf("small"));
-const ALL = [WEB, TICK, OTHER, SMALL];
+/** The first bytes of bzip2, gzip, xz and zstd, and of zstd with a skippable frame. */
+const COMPRESSED = ["425a6839", "1f8b0800", "fd377a585a00", "28b52ffd", "502a4d18"].map((magic) =>
+  imageOf(Buffer.concat([Buffer.from(magic, "hex"), layerOf("rest")])),
+);
+const ALL = [WEB, TICK, OTHER, SMALL, ...COMPRESSED];
 const NO_ROOM = { code: "noRoomForImage" };
 
 /** The disk is nearly full below 80,000 bytes, and full below 10,000. */
@@ -147,6 +151,12 @@ test("a load for which the engine lacked space is repeated only when there is mo
   expect(node.requests).toBe(1);
   Object.assign(node, { failure: "", free: 1_100_000 });
   await node.load(WEB);
+});
+
+test("a stored layer that the engine would decompress, to an unknown size, does not reach it", async () => {
+  const node = await startNode();
+  for (const image of COMPRESSED) await expect(node.load(image)).rejects.toThrow("compressed twice");
+  expect(node.requests).toBe(0);
 });
 
 test("a pull is stopped before the disk is full, and repeated after growing delays", async () => {

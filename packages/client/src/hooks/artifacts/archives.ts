@@ -5,7 +5,14 @@ import { buffer } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 
 import { limitBytes } from "@steppe/api";
-import { type Compression, compressionOf, DECOMPRESSORS, joinInside, linuxErrors } from "@steppe/linux";
+import {
+  type Compression,
+  compressionOf,
+  DECOMPRESSORS,
+  joinInside,
+  linuxErrors,
+  MAGIC_BYTES_MAX,
+} from "@steppe/linux";
 import type { EntryData } from "tar";
 
 import { expandSparseFiles } from "./sparse-tar.js";
@@ -17,8 +24,6 @@ export interface ArchiveKind {
   readonly content: "tar" | "zip" | "file";
   readonly compression: Compression | undefined;
 }
-
-const MAGIC_BYTES_MAX = 6;
 
 const KINDS: readonly (readonly [suffix: string, kind: ArchiveKind])[] = [
   ["tar.gz", { content: "tar", compression: "gz" }],
