@@ -1,4 +1,4 @@
-// Local processes stand in for those of a container. ../docker/postgres-commands.system.test.ts has PostgreSQL itself.
+// Local processes stand in for those of a container. ../docker/postgres-commands.release.test.ts has PostgreSQL itself.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { copyFileSync, mkdtempSync, readFileSync } from "node:fs";
