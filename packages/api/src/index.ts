@@ -42,6 +42,7 @@ export {
   NODE_TARGET_HEADER,
   nodeInstance,
   nodeProof,
+  startOfInstanceMs,
 } from "./client/node-proof.js";
 export {
   type OutboundTls,

@@ -57,6 +57,7 @@ export const ROUTES: Readonly<Record<string, readonly [method: HttpMethod, path:
   fetchPreviousDisk: ["GET", "/v1/node/:id/previous/:alloc/snapshot"],
   signIdentities: ["PUT", "/v1/node/:id/identities"],
   fetchRegistryLogin: ["PUT", "/v1/node/:id/registry-login"],
+  fetchDependencyStatus: ["PUT", "/v1/node/:id/dependencies"],
   updateNodeAllocations: ["PUT", "/v1/node/:id/allocations"],
   listAllocations: ["GET", "/v1/allocations"],
   getAllocation: ["GET", "/v1/allocation/:id"],

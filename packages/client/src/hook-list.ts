@@ -2,6 +2,7 @@ import { artifactsHook } from "./hooks/artifacts/hook.js";
 import { csiHooks, csiVolumeHook } from "./hooks/csi/hook.js";
 import { CSI_ENDPOINTS } from "./hooks/csi/server-calls.js";
 import { databasesHook } from "./hooks/databases/hook.js";
+import { dependenciesHook } from "./hooks/dependencies/hook.js";
 import { directoryHook } from "./hooks/directory/hook.js";
 import { gpusHook } from "./hooks/gpus/hook.js";
 import { httpsHook } from "./hooks/https/hook.js";
@@ -25,6 +26,7 @@ import { volumesHook } from "./hooks/volumes/hook.js";
  */
 export const HOOKS: readonly HookFactory[] = [
   previousAllocationHook,
+  dependenciesHook,
   networkHook,
   volumesHook,
   csiHooks,
@@ -50,7 +52,7 @@ export const HOOK_ENDPOINTS = { ...CSI_ENDPOINTS };
 export const HOOK_STATE_DIRECTORIES: readonly string[] = ["csi", "host-names"];
 
 // These need no operating system, so the simulator's node agents run them too.
-export { csiVolumeHook, previousAllocationHook, servicesHook, templatesHook, volumesHook };
+export { csiVolumeHook, dependenciesHook, previousAllocationHook, servicesHook, templatesHook, volumesHook };
 export { ClusterMembership } from "./hooks/network/cluster-membership.js";
 export type { TemplateStorage } from "./hooks/templates/template-files.js";
 export type { VolumeContext } from "./hooks/csi/context.js";

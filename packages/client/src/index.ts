@@ -15,6 +15,7 @@ export { computedClass } from "./fingerprint/computed-class.js";
 export {
   ClusterMembership,
   csiVolumeHook,
+  dependenciesHook,
   previousAllocationHook,
   servicesHook,
   templatesHook,

@@ -1,7 +1,7 @@
 import * as http from "node:http";
 import type { AddressInfo } from "node:net";
 
-import type { AllocClientUpdate, Allocation, AssignedDisk, Node, ServiceKey } from "@steppe/structs";
+import type { AllocClientUpdate, Allocation, AssignedDisk, DependencyStatus, Node, ServiceKey } from "@steppe/structs";
 import { until } from "../../../test/support/until.js";
 
 /** The routes that servers have for node agents, on one changeable list of allocations. */
@@ -28,6 +28,8 @@ export class FakeServer {
   readonly failures = new Map<string, { status: number; times: number }>();
   /** Answers a node's claim or release of a CSI volume. */
   csi: (action: string, body: Record<string, unknown>) => object = () => ({});
+  /** Answered for the dependencies of every allocation. */
+  dependencies: DependencyStatus = { Unmet: [], Settled: true };
   address = "";
   #server: http.Server | undefined;
   #allocations = new Map<string, Allocation>();
@@ -141,6 +143,8 @@ export class FakeServer {
       for (const { ID } of body["Upserts"] as ServiceKey[]) this.services.add(ID);
       for (const { ID } of body["Deletes"] as ServiceKey[]) this.services.delete(ID);
       response.end(JSON.stringify({ Index: this.#index }));
+    } else if (route === "PUT dependencies") {
+      response.end(JSON.stringify(this.dependencies));
     } else if (route === "PUT csi") {
       response.end(JSON.stringify(this.csi(url.pathname.split("/")[5] ?? "", body)));
     } else {

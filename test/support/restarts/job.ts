@@ -68,6 +68,11 @@ export function everyHookJob(options: JobOptions): string {
   # Only the jobs of Compose projects have the hook for databases.
   meta { compose_project = "all" }
   update { max_parallel = 0 }
+  # The shutdown interrupts the CSI plugin too, so the tasks wait for it afterwards.
+  depends_on {
+    job       = "plugin"
+    condition = "started"
+  }
   group "g" {
     restart {
       attempts = 0

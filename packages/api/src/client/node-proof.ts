@@ -38,6 +38,9 @@ export const NODE_INSTANCE_PATH = "/v1/client/agent-instance";
 export const nodeInstance = (parts: { startedMs: number; location: string; random: string }): string =>
   [String(Math.floor(parts.startedMs)).padStart(14, "0"), parts.location, parts.random].join("-");
 
+/** By the node's own clock. 0 for an older agent. */
+export const startOfInstanceMs = (instance: string): number => Number(instance.split("-")[0]) || 0;
+
 export const locationOfInstance = (instance: string): string | undefined => instance.split("-")[1];
 
 /** The ID of the node that a server forwards a request to. Any other agent that receives it responds with 508. */

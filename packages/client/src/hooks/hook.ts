@@ -164,6 +164,7 @@ export interface TaskCredentials {
 export interface LocalAllocation {
   readonly allocation: Allocation;
   readonly directory: AllocationDirectory;
+  readonly tasks: ReadonlyMap<string, TaskView>;
   /** No task is running, and none will start. */
   readonly terminal: boolean;
   /** The servers count its ports and resources as free, but it still holds them until `done`. */
@@ -208,6 +209,8 @@ export interface TaskView {
   readonly handle: TaskHandle | undefined;
   /** Replaces the values of the task's `secret` blocks. */
   redact(message: string): string;
+  /** Ends a restart delay, gives the task its restart attempts back, and records the event. */
+  resetRestartPolicy(event?: EventDraft): void;
   setDatabaseFault(fault: TaskState["DatabaseFault"]): void;
   /** Kills the running task and applies its restart policy, as if it had failed. */
   fail(reason: string): void;
@@ -230,6 +233,8 @@ export interface TaskContext {
   readonly running: boolean;
   /** The task has started before, possibly under another agent or before a reboot. */
   readonly hasRun: boolean;
+  /** The machine or the container engine has gone down, and the task has not started since. */
+  readonly wasInterrupted: boolean;
   /** During a start, a snapshot of what the hooks have added so far. Afterwards, what the task was started with. */
   readonly environment: TaskEnvironment;
   /**

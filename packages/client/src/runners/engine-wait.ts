@@ -3,6 +3,7 @@
 import type { Driver, TaskConfig, TaskHandle } from "@steppe/drivers";
 import { Backoff, type Clock, errorMessage, pause, type Random, SteppeError } from "@steppe/shared";
 
+import { isEngineDown } from "../tasks/engine-state.js";
 import * as events from "../tasks/task-events.js";
 
 const POLL_MS = 1000;
@@ -60,15 +61,14 @@ export async function awaitEngine(
   }: EngineWait & { readonly signal: AbortSignal; readonly beganAtMs: number },
 ): Promise<boolean> {
   if (!driver?.refreshes) return false;
-  const isAway = (): Promise<boolean> => driver.fingerprint().then(({ detected, healthy }) => detected && !healthy);
   const hasRestarted = async (): Promise<boolean> => {
     const startedAtMs = (await driver.engineStartedAtMs?.().catch(() => NaN)) ?? NaN;
     return beganAtMs <= startedAtMs && startedAtMs <= clock.nowMs();
   };
-  if (givesUp() || !(isEngineAbsent(error) || (await isAway()) || (await hasRestarted()))) return false;
+  if (givesUp() || !(isEngineAbsent(error) || (await isEngineDown(driver)) || (await hasRestarted()))) return false;
   onWaiting();
   do await pause(clock, POLL_MS, signal);
-  while (!signal.aborted && !givesUp() && (await isAway()));
+  while (!signal.aborted && !givesUp() && (await isEngineDown(driver)));
   return true;
 }
 

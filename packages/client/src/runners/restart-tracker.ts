@@ -1,6 +1,6 @@
 import { isNoRoom, isRecoverable } from "@steppe/drivers";
 import { type Clock, formatDuration, NS_PER_MS, type Random } from "@steppe/shared";
-import { type Allocation, findGroup, JobType, type RestartPolicy } from "@steppe/structs";
+import { type Allocation, findGroup, JobType, type RestartPolicy, type Task } from "@steppe/structs";
 
 import type { StoredTask } from "../state/state-store.js";
 import { deadlineIn, remainingMs } from "../tasks/deadline.js";
@@ -18,6 +18,23 @@ export function failedStart(error: unknown, { Job, TaskGroup }: Pick<Allocation,
   const { Unlimited = false, Attempts = 0 } = findGroup(Job, TaskGroup)?.ReschedulePolicy ?? {};
   const isReplaced = (Job.Type === JobType.service || Job.Type === JobType.batch) && (Unlimited || Attempts > 0);
   return { startFailed: true, recoverable: isNoRoom(error) ? !isReplaced : isRecoverable(error) };
+}
+
+/** The options of a `RestartTracker` that follow from the job. */
+export function restartRules({ task, allocation }: { task: Task; allocation: Allocation }): {
+  policy: RestartPolicy;
+  jobType: string;
+  ephemeral: boolean;
+  sidecar: boolean;
+} {
+  const lifecycle = task.Lifecycle;
+  return {
+    policy: task.RestartPolicy,
+    jobType: allocation.Job.Type,
+    // A poststop task always runs once, even as a sidecar, which would otherwise be restarted forever.
+    ephemeral: lifecycle !== null && (!lifecycle.Sidecar || lifecycle.Hook === "poststop"),
+    sidecar: lifecycle?.Sidecar === true,
+  };
 }
 
 /** The maximum jitter as a fraction of the delay, so that tasks that failed together do not restart together. */

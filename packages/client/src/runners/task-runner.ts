@@ -20,7 +20,7 @@ import type { TaskEnvironment } from "../tasks/task-environment.js";
 import * as events from "../tasks/task-events.js";
 import { applyChangeMode } from "./change-mode.js";
 import { awaitEngine, findHandle } from "./engine-wait.js";
-import { failedStart, type RestartDecision, RestartTracker } from "./restart-tracker.js";
+import { failedStart, type RestartDecision, restartRules, RestartTracker } from "./restart-tracker.js";
 import { recordLogTimes, rotateLogs } from "./task-log-files.js";
 import { isSuccess, withinRun } from "./task-exit.js";
 import { logTaskEvent } from "./task-log.js";
@@ -65,17 +65,7 @@ export class TaskRunner {
     this.#stored = stored;
     this.#recovering = options.isRestored && !this.dead;
     this.#setup = new TaskSetup(options, this);
-    const lifecycle = task.Lifecycle;
-    this.#restarts = new RestartTracker({
-      policy: task.RestartPolicy,
-      jobType: options.allocation.Job.Type,
-      // A poststop task always runs once, even as a sidecar, which would otherwise be restarted forever.
-      ephemeral: lifecycle !== null && (!lifecycle.Sidecar || lifecycle.Hook === "poststop"),
-      sidecar: lifecycle?.Sidecar === true,
-      attempts: stored.attempts,
-      clock,
-      random,
-    });
+    this.#restarts = new RestartTracker({ ...restartRules(options), attempts: stored.attempts, clock, random });
   }
 
   /** An immutable snapshot, which every change replaces. */
@@ -188,6 +178,14 @@ export class TaskRunner {
     this.#follow({ kind: "restart", delayMs: 0, reason: "" });
     this.#interrupt.abort();
     return true;
+  }
+
+  /** See `TaskView`. */
+  resetRestartPolicy(event?: events.EventDraft): void {
+    if (this.dead || this.#killed || this.#detached || this.#stored.stopping) return;
+    if (this.#stored.restartAt && !this.#isStarting) this.#interrupt.abort();
+    this.#restarts.attempts = undefined;
+    this.#change({ attempts: undefined, restartAt: undefined }, event);
   }
 
   /** Kills a running task and applies its restart policy, as if it had failed. */

@@ -16,6 +16,7 @@ import type { AllocationDirectory } from "../directory/allocation-directory.js";
 import { currentLogFile } from "../directory/log-files.js";
 import { taskOwner } from "../directory/task-owner.js";
 import type { StopReason, TaskContext, TaskCredentials, TaskHook } from "../hooks/hook.js";
+import type { StoredTask } from "../state/state-store.js";
 import type { RecordPart, TaskRecord } from "../state/task-records.js";
 import { Redactor } from "../tasks/redactor.js";
 import { namespaceOf } from "../tasks/started-tasks.js";
@@ -61,7 +62,8 @@ export interface TaskSetupOptions {
 }
 
 /** What the hooks need of the task's runner. */
-export type TaskControls = Pick<TaskContext, "emit" | "fail" | "hasRun"> & ChangeTarget & { readonly state: TaskState };
+export type TaskControls = Pick<TaskContext, "emit" | "fail" | "hasRun"> &
+  ChangeTarget & { readonly state: TaskState; readonly stored: StoredTask };
 
 /** The inputs of a start's environment that the journal does not have. The next agent's own may differ. */
 interface Given {
@@ -141,6 +143,10 @@ export class TaskSetup implements TaskContext {
   get hasRun(): boolean {
     // A restart of all tasks clears the time of the start.
     return this.#controls.hasRun || this.#controls.state.Restarts > 0;
+  }
+
+  get wasInterrupted(): boolean {
+    return this.#controls.stored.lost === true;
   }
 
   get task(): Task {

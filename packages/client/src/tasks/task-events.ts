@@ -1,9 +1,14 @@
 import type { ExitResult } from "@steppe/drivers";
 import { type Clock, formatDuration, nowNs, timestampNs } from "@steppe/shared";
 import {
+  type AwaitedJob,
+  DEPENDENCY_RECOVERY_EVENT,
+  DEPENDENCY_WAIT_EVENT,
+  describeAwaited,
   ENGINE_WAIT_EVENT,
   DATABASE_WAIT_EVENT,
   EVICTION_EVENT,
+  FINISHED_MESSAGE,
   MAX_TASK_EVENTS,
   RESOURCE_WAIT_EVENT,
   SHUTDOWN_DELAY_EVENT,
@@ -134,6 +139,21 @@ export const waitingForEngine = (): EventDraft => ({
   DisplayMessage: "The node's container engine does not respond",
 });
 
+export const waitingForDependency = (awaited: AwaitedJob, limitNs: number): EventDraft => ({
+  Type: DEPENDENCY_WAIT_EVENT,
+  DisplayMessage: `Waiting up to ${formatDuration(limitNs)} ${describeAwaited(awaited)}`,
+});
+
+export const startingWithoutDependency = (reason: string): EventDraft => ({
+  Type: "Starting Without Dependency",
+  DisplayMessage: `Starting although depends_on may not be met: ${reason}`,
+});
+
+export const dependencyRecovered = (): EventDraft => ({
+  Type: DEPENDENCY_RECOVERY_EVENT,
+  DisplayMessage: "A dependency was down or starting, and is healthy now. The crashes so far no longer count",
+});
+
 export const waitingForWatchdog = (): EventDraft => ({
   Type: "Waiting for Watchdog",
   DisplayMessage: "Waiting for the node's watchdog, which stop_on_client_after needs. The node's disk may be full",
@@ -251,7 +271,8 @@ export function restarting(reason: string, delayNs: number): EventDraft {
 
 export const finished = (): EventDraft =>
   driverMessage(
-    'Exited with 0, and is not restarted. In a Compose file, `restart: "no"` makes it a job that runs once, and ' +
+    FINISHED_MESSAGE +
+      '. In a Compose file, `restart: "no"` makes it a job that runs once, and ' +
       "`restart: always` a service that runs again",
   );
 

@@ -10,6 +10,7 @@ import {
   ATTACHED_META,
   databaseFaultsOf,
   databaseWaitOf,
+  DEPENDENCY_WAIT_EVENT,
   type Deployment,
   DeploymentStatus,
   DeploymentStatusDescription,
@@ -421,11 +422,13 @@ function causeOf(view: ReadView, evidence: Evidence): Cause | undefined {
 /** A new allocation downloads its image, runs its prestart tasks, and fails its checks until it has started. */
 function isOrdinaryStart(
   job: Job,
-  { Kind, Message }: AllocationProblem,
+  { Kind, Task, Message }: AllocationProblem,
   alloc: Allocation | undefined,
   ageMs: (timeNs: number) => number,
 ): boolean {
   if (alloc && waitsForEngine(alloc)) return false;
+  // The node limits this wait, and the dependency has a problem of its own.
+  if (Kind === "waiting" && alloc?.TaskStates?.[Task]?.Events?.at(-1)?.Type === DEPENDENCY_WAIT_EVENT) return true;
   const isNew = alloc !== undefined && ageMs(alloc.CreateTime) < START_MS_MAX;
   // A template that lacks a variable waits for a person.
   if (Kind === "waiting") return !Message.includes("is waiting: Missing:") && (isNew || isBatch(job));

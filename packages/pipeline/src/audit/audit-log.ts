@@ -57,7 +57,7 @@ interface Sink {
  * them either.
  */
 const NODE_AGENT_CALLS =
-  /^(PUT \/v1\/node\/[^/]+\/(register|heartbeat|identities|allocations|services)|GET \/v1\/node\/[^/]+\/assignments)$/;
+  /^(PUT \/v1\/node\/[^/]+\/(register|heartbeat|identities|allocations|services|dependencies)|GET \/v1\/node\/[^/]+\/assignments)$/;
 
 const isNodeAgentCall = (request: ApiRequest): boolean =>
   request.header(NODE_SECRET_HEADER) !== undefined && NODE_AGENT_CALLS.test(`${request.method} ${request.path}`);

@@ -2,6 +2,7 @@ import { firstNames } from "@steppe/shared";
 
 import type { Allocation } from "../objects/allocations/allocation.js";
 import type { Node } from "../objects/nodes/node.js";
+import { DEPENDENCY_WAIT_EVENT } from "./task-failure.js";
 
 /** The event of a task that does not run, and starts when its container engine responds. */
 export const ENGINE_WAIT_EVENT = "Waiting For Engine";
@@ -20,7 +21,7 @@ export const failedEngines = ({ Drivers }: Pick<Node, "Drivers">): string[] =>
 export const unusableEngines = (node: Pick<Node, "Drivers">): string[] =>
   failedEngines(node).filter((name) => !node.Drivers?.[name]?.Healthy);
 
-const DECISIVE_EVENTS = [ENGINE_WAIT_EVENT, "Started", "Terminated"];
+const DECISIVE_EVENTS = [ENGINE_WAIT_EVENT, DEPENDENCY_WAIT_EVENT, "Started", "Terminated"];
 
 export const waitsForEngine = ({ TaskStates }: Pick<Allocation, "TaskStates">): boolean =>
   Object.values(TaskStates ?? {}).some(

@@ -8,6 +8,14 @@ export type TaskFailure = JobTaskFailure;
 /** The last event of Compose work that has ended while no agent ran, and may have finished. */
 export const UNKNOWN_OUTCOME_EVENT = "Outcome Unknown";
 
+/** The event of an interrupted task that starts when its `depends_on` is met. */
+export const DEPENDENCY_WAIT_EVENT = "Waiting for Dependency";
+/** The event of a task that has crashed while a dependency was down, once that is healthy again. */
+export const DEPENDENCY_RECOVERY_EVENT = "Dependency Recovered";
+
+/** How the message begins of a task with `end_on_success` that has finished. The task stays pending. */
+export const FINISHED_MESSAGE = "Exited with 0, and is not restarted";
+
 /** The most recent task failure in the allocations, or undefined. A task that the cluster stopped has not failed. */
 export function lastFailure(allocations: readonly Allocation[]): TaskFailure | undefined {
   let last: TaskFailure | undefined;
@@ -60,7 +68,7 @@ export function markFailures(events: readonly TaskEvent[]): boolean[] {
   return events.map((event, at) => {
     const isFailure = isFailureAt(events, at, eviction, before);
     // A template can ask for a rolling restart while the task is already being stopped.
-    if (event.Type !== "Restart Waiting") before = event;
+    if (event.Type !== "Restart Waiting" && event.Type !== DEPENDENCY_RECOVERY_EVENT) before = event;
     return isFailure;
   });
 }

@@ -7,6 +7,7 @@ import {
   type AllocationProblem,
   CheckStatus,
   clientTerminal,
+  DEPENDENCY_RECOVERY_EVENT,
   type Deployment,
   deploymentActive,
   findGroup,
@@ -106,7 +107,13 @@ function unreachable({ isSilent }: ProblemFacts, { ClientStatus, NodeID, NodeNam
 }
 
 /** Events of an ordinary start or restart. Every other last event of a pending task says what it waits for. */
-const ROUTINE_EVENTS: ReadonlySet<string> = new Set(["Received", "Task Setup", "Restarting", "Restart Signaled"]);
+const ROUTINE_EVENTS: ReadonlySet<string> = new Set([
+  "Received",
+  "Task Setup",
+  "Restarting",
+  "Restart Signaled",
+  DEPENDENCY_RECOVERY_EVENT,
+]);
 /** Events that can arrive while a task waits, and say nothing about the wait. */
 const UNRELATED_EVENTS: ReadonlySet<string> = new Set(["Alloc Unhealthy", "Signaling"]);
 

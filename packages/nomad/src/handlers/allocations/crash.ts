@@ -1,4 +1,11 @@
-import { type Allocation, clientTerminal, failureIn } from "@steppe/structs";
+import {
+  type Allocation,
+  clientTerminal,
+  DEPENDENCY_RECOVERY_EVENT,
+  failureIn,
+  markFailures,
+  type TaskState,
+} from "@steppe/structs";
 
 /** How long a failure counts against a task that is running again. */
 const RECENT_NS = 10 * 60e9;
@@ -19,9 +26,16 @@ export function crashingUntil(alloc: Allocation): number {
     const failure = state === null || state.Restarts === 0 ? undefined : failureIn(state);
     if (state === null || failure === undefined) continue;
     if (state.State === "pending" && state.Events?.at(-1)?.Type === "Restarting") return UNTIL_CHANGED_NS;
-    if (state.Restarts >= RESTARTS_MIN) until = Math.max(until, failure.Time + RECENT_NS);
+    if (countedRestarts(state) >= RESTARTS_MIN) until = Math.max(until, failure.Time + RECENT_NS);
   }
   return until;
+}
+
+/** The crashes before the recovery of a dependency say nothing about the task itself. */
+function countedRestarts({ Events, Restarts }: TaskState): number {
+  const events = Events ?? [];
+  const recovery = events.findLastIndex(({ Type }) => Type === DEPENDENCY_RECOVERY_EVENT);
+  return recovery < 0 ? Restarts : markFailures(events).slice(recovery).filter(Boolean).length;
 }
 
 /** Adds `CrashingUntil` to an allocation's API view, if it has crashed. */

@@ -8,6 +8,7 @@ import {
   AllocUpdateRequestSchema,
   clientTerminal,
   decode,
+  DependencyStatusRequestSchema,
   EvalTrigger,
   type Evaluation,
   findGroup,
@@ -53,6 +54,7 @@ import { refusalOfReport } from "../report-order.js";
 import { writeResult } from "../response-meta.js";
 import { withoutVaultFallback } from "../vault.js";
 import { awaitedEnd, predecessorWait } from "./awaited-predecessors.js";
+import { contactedNodes, dependencyStatus } from "./dependency-status.js";
 import { assignedDisk, hasStickyDisk, recordDiskState, releaseIndex } from "./node-disks.js";
 import { checkHolder, noteHolder, refuseDuplicate } from "./node-holders.js";
 import { checkIntroduction, newIdentity } from "./node-introductions.js";
@@ -153,6 +155,15 @@ export const nodeAgentHandlers = {
         : row;
     });
     return { data, index };
+  },
+
+  // This writes nothing, but only the leader knows which nodes are in contact.
+  fetchDependencyStatus: (context, request) => {
+    const node = authenticatedNode(context.state, request);
+    const { AllocID, DownAllocIDs } = decode(DependencyStatusRequestSchema, request.body ?? {});
+    const alloc = context.state.get("allocations", AllocID);
+    if (alloc?.NodeID !== node.ID) throw errors.permissionDenied();
+    return Promise.resolve({ data: dependencyStatus(context, alloc, new Set(DownAllocIDs)) });
   },
 
   updateNodeAllocations: async (context, request) => {
@@ -304,6 +315,7 @@ async function heartbeatResponse(
   wantsIdentity: boolean,
 ): Promise<WriteResult> {
   const { members, config, duties, state } = context;
+  contactedNodes(context).add(node.ID);
   const [duplicate, former] = [noteHolder(context, node.ID), formerClustersOf(state)];
   const { SchedulingEligibility, LastMissedHeartbeatIndex } = state.get("nodes", node.ID) ?? node;
   const intervalMs = heartbeatIntervalMs(config.settings, state.count("nodes"), node);

@@ -4,6 +4,7 @@ import {
   type Connection,
   connectOver,
   csiVolumeHook,
+  dependenciesHook,
   DisconnectGuard,
   followServers,
   interruptAllocations,
@@ -43,8 +44,8 @@ interface Surroundings {
 }
 
 /**
- * One process of a node agent. Its registration, its reports, its runners, and its hooks for predecessors, volumes,
- * templates and services are the real ones. Its driver and its files are simulated.
+ * One process of a node agent. Its registration, its reports, its runners, and its hooks for predecessors,
+ * dependencies, volumes, templates and services are the real ones. Its driver and its files are simulated.
  */
 export class SimulatedNodeAgent {
   readonly process: SimulatedProcess;
@@ -96,6 +97,7 @@ export class SimulatedNodeAgent {
       ...this.#killRules,
       hooks: [
         previousAllocationHook(hookContext),
+        dependenciesHook(hookContext),
         this.#clusterNetwork.hook,
         csiVolumeHook(hookContext),
         ...(mountsHostVolumes ? [volumesHook(hookContext)] : []),

@@ -1,5 +1,5 @@
 import type { Static } from "@sinclair/typebox";
-import { str, struct } from "../../schema/builders.js";
+import { bool, list, str, struct } from "../../schema/builders.js";
 import { findGroup } from "./find-group.js";
 
 export const DependencyCondition = { started: "started", healthy: "healthy", complete: "complete" } as const;
@@ -30,6 +30,21 @@ export const AwaitedJobSchema = struct("AwaitedJob", {
   Reason: str(),
 });
 export interface AwaitedJob extends Static<typeof AwaitedJobSchema> {}
+
+export const DependencyStatusRequestSchema = struct("DependencyStatusRequest", {
+  AllocID: str(),
+  /** The node's own allocations that it knows to be down. Its report of that may not have arrived yet. */
+  DownAllocIDs: list(str()),
+});
+
+/** Whether the dependencies of an allocation that is already placed are up. */
+export const DependencyStatusSchema = struct("DependencyStatus", {
+  /** Those of which no copy meets the condition. */
+  Unmet: list(AwaitedJobSchema),
+  /** Each has a copy that has been healthy for its `min_healthy_time`, whatever the condition. */
+  Settled: bool(),
+});
+export interface DependencyStatus extends Static<typeof DependencyStatusSchema> {}
 
 /** The rest of a sentence that begins with "waits". */
 export function describeAwaited({ JobID, Group, Condition, Reason }: AwaitedJob): string {
