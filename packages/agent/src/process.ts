@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setFlagsFromString } from "node:v8";
 
+import type { Logger } from "winston";
 import { BACKGROUND, errorMessage, inBackground, onBackgroundError, systemClock } from "@steppe/shared";
 import { machineErrors } from "@steppe/access";
 import { SHUTDOWN_MAX_MS } from "@steppe/client";
@@ -65,18 +66,19 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
       }
     };
     const stopRequest = Promise.withResolvers<"leave" | "removed">();
-    const agent = await startAgent(configuration, {
+    const started = startAgent(configuration, {
       logger,
       onFatal,
       requestReload: reload,
       requestLeave: () => stopRequest.resolve("leave"),
       onRemoved: () => stopRequest.resolve("removed"),
-      onWaiting: (reason) => serviceManager.waiting(reason),
+      // A unit that is still starting would hold back multi-user.target, and so the rest of the boot, without limit.
+      onWaiting: (reason) => serviceManager.ready(reason),
     });
+    // systemd can reload a unit that is ready, and the signal's default action would end the agent.
+    reloadOnHangUp(() => started.then(reload), logger);
+    const agent = await started;
     const address = `${configuration.tls?.http === true ? "https" : "http"}://${agent.httpAddress}`;
-    const onHangUp = (): void =>
-      inBackground(reload().catch((error: unknown) => logger.error(`Nothing was reloaded: ${errorMessage(error)}`)));
-    process.on("SIGHUP", onHangUp);
     process.on("SIGUSR1", () => inBackground(printMetrics(agent)));
     tuneV8();
     logger.info(`Steppe agent ${configuration.name} (${agent.roles.join(" and ")}) listens on ${address}`);
@@ -111,6 +113,12 @@ export async function checkAgentProcess({ dev, paths, flags }: AgentArguments): 
   const fault = await checkAgentHealth(resolveConfiguration(file, { dev, ...(dev && { dataDir: tmpdir() }) }));
   if (fault !== undefined) process.stderr.write(`steppe: ${fault}\n`);
   return fault === undefined ? 0 : 1;
+}
+
+function reloadOnHangUp(reload: () => Promise<void>, logger: Logger): void {
+  process.on("SIGHUP", () =>
+    inBackground(reload().catch((error: unknown) => logger.error(`Nothing was reloaded: ${errorMessage(error)}`))),
+  );
 }
 
 /** Dumps the metrics on SIGUSR1, as Nomad's and Consul's agents do. */

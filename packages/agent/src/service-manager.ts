@@ -36,7 +36,7 @@ export class ServiceManager {
     this.#send("READY=1", `STATUS=${status}`);
   }
 
-  /** Shows what the start or the stop waits for, and keeps systemd from ending it for this long. */
+  /** Shows what the stop waits for, and keeps systemd from ending it for this long. */
   waiting(status: string, extensionMs = WAIT_EXTENSION_MS): void {
     this.#send(`STATUS=${status}`, `EXTEND_TIMEOUT_USEC=${extensionMs * 1000}`);
   }

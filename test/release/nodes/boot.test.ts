@@ -91,3 +91,21 @@ test("after a restart of the container engine, a service starts when its databas
   expect(restarts("site")).toBe(0);
   await expectNoCrash();
 });
+
+test("a machine with a full disk finishes its boot, and its server starts when there is room", async () => {
+  const machine = cluster.machine("server-3");
+  await machine.type(`systemctl stop steppe
+    rm -rf /var/lib/steppe/reserve
+    cat /dev/zero >/var/lib/steppe/filler 2>/dev/null || true`);
+  await machine.reboot();
+  expect(await machine.type("systemctl is-active multi-user.target steppe")).toBe("active\nactive\n");
+  const show = (name: string): Promise<string> => machine.type(`systemctl show --value --property=${name} steppe`);
+  expect(await show("StatusText")).toContain("the disk of /var/lib/steppe is full");
+  const agent = await show("MainPID");
+  await machine.type("systemctl reload steppe");
+
+  await machine.type("rm /var/lib/steppe/filler");
+  await cluster.waitUntilHealthy();
+  await until(async () => (await show("StatusText")).startsWith("listens on"), "the status of a running server");
+  expect(await show("MainPID")).toBe(agent);
+});
