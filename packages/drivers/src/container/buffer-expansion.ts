@@ -24,14 +24,11 @@ interface Format {
 
 const ZSTD = { parts: 5, blockBytesMax: 128 * KIB, magic: 0xfd2fb528, skippableMagic: 0x184d2a5 };
 const ZSTD_BLOCK_TYPES = { repeated: 1, compressed: 2 };
-/** That of zstd. It is less for xz. For bzip2, see `BZIP2_EXPANSION_BYTES_MAX`. */
+/** That of zstd. It is less for xz, and can be forty times as much for bzip2. */
 export const EXPANSION_BYTES_MAX = ((ZSTD.parts * PART_BYTES) / 4) * ZSTD.blockBytesMax;
 
-/**
- * The most that the engine's buffers expand to. Of gzip or a plain tar, it reads only the start, and returns 0. With
- * `onlyBzip2` it does the same for zstd and xz.
- */
-export async function largestExpansion(chunks: AsyncIterable<Buffer>, onlyBzip2: boolean = false): Promise<number> {
+/** The most that the engine's buffers expand to. Of gzip or a plain tar, it reads only the start, and returns 0. */
+export async function largestExpansion(chunks: AsyncIterable<Buffer>): Promise<number> {
   let parts: { readonly index: number; bytes: number }[] = [];
   let largest = 0;
   let format: Format | undefined;
@@ -44,7 +41,6 @@ export async function largestExpansion(chunks: AsyncIterable<Buffer>, onlyBzip2:
     start += usedBytes;
     while (next + HEADER_BYTES <= start + data.length) {
       format ??= formatOf(data);
-      if (onlyBzip2 && format !== BZIP2) return 0;
       const section = format.read(data.subarray(next - start), next);
       if (!section) return largest;
       const [index, bytes, span] = [Math.floor(next / PART_BYTES), section.unpackedBytes ?? 0, format.parts];
@@ -144,6 +140,3 @@ const BZIP2: Format = {
     return bytes > 0 ? { bytes } : { bytes: 1, unpackedBytes: BZIP2_BLOCK_BYTES_MAX };
   },
 };
-
-/** A block of one repeated byte takes 32 bytes. */
-export const BZIP2_EXPANSION_BYTES_MAX = ((BZIP2.parts * PART_BYTES) / 32) * BZIP2_BLOCK_BYTES_MAX;

@@ -4,7 +4,7 @@ import { type Clock, errorMessage, inBackground, pause } from "@steppe/shared";
 
 import { errors } from "../contract/errors.js";
 import type { DiskThresholds } from "../contract/image-source.js";
-import { BZIP2_EXPANSION_BYTES_MAX, EXPANSION_BYTES_MAX } from "./buffer-expansion.js";
+import { EXPANSION_BYTES_MAX } from "./buffer-expansion.js";
 
 const MIB = 1024 * 1024;
 const CHECK_INTERVAL_MS = 10;
@@ -44,7 +44,7 @@ export interface Transfer {
   /** A pull is unpacked without a known size. It can be aborted and begun again, to let other transfers finish. */
   readonly isPull?: boolean;
   /** Of a pull: what the classic image store may unpack from its buffer. It can cost a download, and never rejects. */
-  readonly findExpansion?: ((signal: AbortSignal, onlyBzip2: boolean) => Promise<Expansion>) | undefined;
+  readonly findExpansion?: ((signal: AbortSignal) => Promise<Expansion>) | undefined;
   /** No task waits for the image, so a refusal takes nothing down. */
   readonly isForRelease?: boolean | undefined;
   /** The IDs of the images whose layers `neededBytes` relies on. */
@@ -100,7 +100,7 @@ function claimFor(transfer: Transfer, ended: AbortSignal): Claim {
   let examination: Promise<void> | undefined;
   const examine = async (): Promise<void> => {
     if (claim.isExamined || !findExpansion) return;
-    const { bytes, advice } = await findExpansion(ended, false);
+    const { bytes, advice } = await findExpansion(ended);
     Object.assign(claim, { extraBytes: extraBytesFor(bytes), advice, isExamined: true });
   };
   const claim: Claim = {
@@ -139,7 +139,7 @@ export class ImageSpace {
     const claim = claimFor(transfer, ended.signal);
     this.#claims.add(claim);
     try {
-      if (!claim.isExamined) await this.#examineIfShort(claim, ended.signal);
+      if (!claim.isExamined) await this.#examineIfShort(claim);
       for (;;) {
         await this.#waitForOthers(claim);
         const finished = await this.#attempt(claim, fetch);
@@ -153,11 +153,8 @@ export class ImageSpace {
     }
   }
 
-  /**
-   * With plenty of room, the worst case costs nothing, and the registry gets no additional request. Layers in zstd and
-   * xz are read only once the room is short. That would be too late for bzip2, whose whole run is buffered by then.
-   */
-  async #examineIfShort(claim: Claim, ended: AbortSignal): Promise<void> {
+  /** With plenty of room, the worst case costs nothing, and the registry gets no additional request. */
+  async #examineIfShort(claim: Claim): Promise<void> {
     const room = await this.#findRoom(claim);
     if (!room || !(await this.options.hasClassicStore?.())) {
       Object.assign(claim, { extraBytes: 0, isExamined: true });
@@ -165,11 +162,6 @@ export class ImageSpace {
     }
     const wantedBytes = room.marginBytes + claim.extraBytes + this.#bytesOfOthers(claim, room) + EXAMINE_WITHIN_BYTES;
     if (room.freeBytes < wantedBytes || this.#shortages.has(claim.subject ?? claim.image)) await claim.examine();
-    else if (room.freeBytes < wantedBytes + BZIP2_EXPANSION_BYTES_MAX) {
-      const { bytes = 0 } = (await claim.findExpansion?.(ended, true)) ?? {};
-      // No layer in another format can need more.
-      if (bytes > EXPANSION_BYTES_MAX) Object.assign(claim, { extraBytes: extraBytesFor(bytes), isExamined: true });
-    }
   }
 
   /**

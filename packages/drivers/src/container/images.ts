@@ -167,7 +167,7 @@ export class Images {
     let pull = this.#pulls.get(key);
     if (pull === undefined) {
       const acquire = (full?: AbortSignal): Promise<void> => this.#acquire(request, name, tag, known, full);
-      const findExpansion = libpod ? undefined : this.#expansions.largestOf.bind(this.#expansions, request);
+      const findExpansion = libpod ? undefined : (ended: AbortSignal) => this.#expansions.largestOf(request, ended);
       const isForRelease = request.allocationId === RELEASE;
       const transfer = { image: request.image, isPull: true, isForRelease, findExpansion };
       pull = (this.space?.guard(transfer, acquire) ?? acquire()).finally(() => this.#pulls.delete(key));

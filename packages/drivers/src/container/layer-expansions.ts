@@ -53,7 +53,7 @@ export class LayerExpansions {
    * The `largestExpansion` of the image's layers. A manifest or a layer that cannot be read counts as the worst of
    * zstd, because the engine may be able to read it. The worst of bzip2 would refuse the image on most nodes.
    */
-  async largestOf(pull: Pull, ended: AbortSignal, onlyBzip2: boolean): Promise<Expansion> {
+  async largestOf(pull: Pull, ended: AbortSignal): Promise<Expansion> {
     const endMs = this.clock.monotonicMs() + pull.timeoutMs;
     const isOver = (): boolean => ended.aborted || this.clock.monotonicMs() >= endMs;
     const listing = await this.#list(pull)
@@ -66,8 +66,8 @@ export class LayerExpansions {
     const reads = new Semaphore(READS_AT_ONCE);
     const measure = async (digest: string): Promise<number> => {
       const key = `${repositoryOf(parseReference(pull.image).name)}@${digest}`;
-      const bytes = this.#cache.get(key) ?? (await read(listing.repository, digest, isOver, onlyBzip2));
-      if (bytes > 0 || !onlyBzip2) this.#remember(key, bytes);
+      const bytes = this.#cache.get(key) ?? (await read(listing.repository, digest, isOver));
+      this.#remember(key, bytes);
       return bytes;
     };
     const expansions = await Promise.all(
@@ -108,12 +108,7 @@ export class LayerExpansions {
   }
 }
 
-async function read(
-  repository: Repository,
-  digest: string,
-  isOver: () => boolean,
-  onlyBzip2: boolean,
-): Promise<number> {
+async function read(repository: Repository, digest: string, isOver: () => boolean): Promise<number> {
   const assertNeeded = (): void => {
     if (isOver()) throw new Error("the pull has ended, or has taken too long");
   };
@@ -124,5 +119,5 @@ async function read(
       yield chunk as Buffer;
     }
   }
-  return await largestExpansion(chunks(), onlyBzip2);
+  return await largestExpansion(chunks());
 }

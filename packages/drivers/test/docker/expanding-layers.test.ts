@@ -127,7 +127,7 @@ async function startNode(layer: Buffer, freeMB: number, { isClassic = true, hasI
   const space = new ImageSpace({
     directory: () => Promise.resolve("/var/lib/docker"),
     thresholds: () => ({ minFree: 2048 * MIB, critical: 32 * MIB }),
-    measure: () => (node.looks++, Promise.resolve({ total: 102_400 * MIB, available: node.freeMB * MIB })),
+    measure: () => (node.looks++, Promise.resolve({ total: 40_960 * MIB, available: node.freeMB * MIB })),
     hasClassicStore: () => Promise.resolve(isClassic),
     removeUnused: () => Promise.resolve(false),
     clock,
@@ -217,7 +217,7 @@ test.each([
 });
 
 test("with plenty of room the registry gets no request, and a sudden shortage only repeats the pull", async () => {
-  const node = await startNode(ORDINARY, 80_000);
+  const node = await startNode(ORDINARY, 20_000);
   await node.pull();
   await node.shrinkTo(4000);
   expect(node.reads).toEqual([]);
@@ -233,32 +233,8 @@ test.each([/blobs/, /manifests/])("what cannot be read in %s counts as the worst
   expect((await node.pull()).refusal).toBeUndefined();
 });
 
-describe("a bzip2 layer with 9 GB of zeros", () => {
-  const LAYER = bzip2Of(Array(200).fill(BZIP2_ZEROS));
-
-  test("does not reach the engine with 6 GB free", async () => {
-    expect((await (await startNode(LAYER, 6000)).pull()).refusal).toMatch(/up to 8\d{3} MB of one layer/);
-  });
-
-  test("is pulled with 20 GB free, and aborted while it still fits", async () => {
-    const node = await startNode(LAYER, 20_000);
-    const { refusal, ended } = await node.pull();
-    await node.shrinkTo(8900);
-    expect([refusal, node.isPulling]).toEqual([undefined, false]);
-    expect(await ended).toContain("stopped before it filled the disk");
-  });
-});
-
-test("the search for bzip2 reads no further in another layer", async () => {
-  function* chunks(): Generator<Buffer> {
-    yield ZEROS.subarray(0, 100);
-    throw new Error("the layer was read on");
-  }
-  expect(await largestExpansion(chunks(), true)).toBe(0);
-});
-
 test("the manifest of an image that the engine has is not downloaded, because Docker Hub counts that", async () => {
-  const node = await startNode(ORDINARY, 20_000, { hasImage: true });
+  const node = await startNode(ORDINARY, 3000, { hasImage: true });
   await node.pull();
   expect(node.reads.filter((path) => path.includes("manifests"))).toEqual([]);
 });
