@@ -20,6 +20,8 @@ async function run(tasks: Task[]) {
   const clock = Object.create(systemClock, {
     monotonicMs: { value: () => systemClock.monotonicMs() + skippedMs },
     nowMs: { value: () => systemClock.nowMs() + skippedMs },
+    // The hook polls every second or two.
+    after: { value: (ms, ...rest) => systemClock.after(ms === 1000 || ms === 2000 ? 50 : ms, ...rest) },
   }) as Clock;
   const config = { options: { "driver.allowlist": "raw_exec" }, cni_path: dataDir };
   const start = () => startClient(() => [server.address], dataDir, config, undefined, undefined, clock);
