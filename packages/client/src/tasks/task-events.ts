@@ -149,6 +149,11 @@ export const startingWithoutDependency = (reason: string): EventDraft => ({
   DisplayMessage: `Starting although depends_on may not be met: ${reason}`,
 });
 
+export const startingWithLastSecrets = (): EventDraft => ({
+  Type: "Task Setup",
+  DisplayMessage: "The servers cannot read the task's secrets now, so it starts with the values that it had",
+});
+
 export const dependencyRecovered = (): EventDraft => ({
   Type: DEPENDENCY_RECOVERY_EVENT,
   DisplayMessage: "A dependency was down or starting, and is healthy now. The crashes so far no longer count",

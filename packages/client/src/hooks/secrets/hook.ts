@@ -7,7 +7,7 @@ import { readSecrets } from "./task-secrets.js";
 
 type Values = RecordPart<Readonly<Record<string, string>>>;
 
-/** Reads a task's `secret` blocks before each start, and provides their values as `${secret.NAME.KEY}`. */
+/** Reads a task's `secret` blocks before each start if the servers can respond, and provides `${secret.NAME.KEY}`. */
 export function secretsHook(node: NodeContext): HookProvider {
   return {
     forTask: (context) => {
@@ -49,6 +49,9 @@ async function ensureValues(node: NodeContext, context: TaskContext, values: Val
     values.set(await readSecrets(environment.interpolateValue(blocks) as typeof blocks, sources));
   } catch (error) {
     const { cause } = error as Error;
+    // A task that has crashed must not stay down for as long as the servers have no leader.
+    if (values.value && (isOutage(cause) || hasStatus(cause, 500)))
+      return context.emit(events.startingWithLastSecrets());
     if (isOutage(cause)) throw new NotReady(events.hookFailure("secrets", "no server answers"));
     // The task's token has not been signed yet, or its signing key has been removed.
     if (hasStatus(cause, 403) && (firstToken === "" || (await credentials.renewRevoked()))) throw new NotReady();
