@@ -1,7 +1,7 @@
 // Whether what a placed allocation depends on is up. The scheduler's `unmetDependencies` decides something else: when a
 // version may begin, for which all copies must be ready. One copy is enough for a task that only starts again.
 import { startOfInstanceMs } from "@steppe/api";
-import { isFullyRunning, isKnownToServe, pendingTasks } from "@steppe/scheduler";
+import { hasServedAtLastReport, isFullyRunning, isKnownToServe, isLastResort, pendingTasks } from "@steppe/scheduler";
 import type { ServerContext } from "@steppe/server-context";
 import { NS_PER_MS } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
@@ -22,7 +22,9 @@ import {
 
 import { instanceOf } from "./node-holders.js";
 
-type Leader = Pick<ServerContext, "state" | "raft">;
+type Leader = Pick<ServerContext, "state" | "raft" | "duties">;
+
+const PROBES_MAX = 10;
 
 const contacts = new WeakMap<ServerContext["state"], { readonly term: number; readonly nodeIDs: Set<string> }>();
 
@@ -34,13 +36,13 @@ export function contactedNodes({ state, raft }: Leader): Set<string> {
   return current.nodeIDs;
 }
 
-export function dependencyStatus(
+export async function dependencyStatus(
   leader: Leader,
   { Job, TaskGroup }: Allocation,
   downIDs: ReadonlySet<string>,
-): DependencyStatus {
+): Promise<DependencyStatus> {
   const { state } = leader;
-  const Unmet: AwaitedJob[] = [];
+  const unmet: Promise<AwaitedJob[]>[] = [];
   let Settled = true;
   for (const dependency of dependenciesOf(Job, TaskGroup)) {
     const { Namespace, Job: JobID, Condition } = dependency;
@@ -58,11 +60,23 @@ export function dependencyStatus(
           ? running.length > 0
           : running.some((alloc) => isKnownToServe(state, alloc, Infinity));
       const Reason = running.length === 0 ? "no copy is known to run" : "no copy passes its checks";
-      if (!isMet) Unmet.push({ TaskGroup, Namespace, JobID, Group, Condition, Reason });
+      const awaited = { TaskGroup, Namespace, JobID, Group, Condition, Reason };
+      if (!isMet) unmet.push(mayServeWithoutAgent(leader, copies).then((mayServe) => (mayServe ? [] : [awaited])));
       Settled &&= running.some((alloc) => isKnownToServe(state, alloc, 0));
     }
   }
-  return { Unmet, Settled };
+  return { Unmet: (await Promise.all(unmet)).flat(), Settled };
+}
+
+/** A copy whose agent is away still gets calls while its machine responds, and no wait would tell more about it. */
+async function mayServeWithoutAgent({ state, duties }: Leader, copies: readonly Allocation[]): Promise<boolean> {
+  const nodes = copies.flatMap((alloc) => {
+    const node = state.get("nodes", alloc.NodeID);
+    if (!node || !isUnresponsiveNode(node)) return [];
+    return (terminalStatus(alloc) ? isLastResort(state, alloc) : hasServedAtLastReport(alloc)) ? [node] : [];
+  });
+  const probes = [...new Set(nodes)].slice(0, PROBES_MAX).map((node) => duties.machineResponds(node, "private"));
+  return (await Promise.all(probes)).includes(true);
 }
 
 /** The groups of a dependency that are intended to run. No wait would bring back the others. */

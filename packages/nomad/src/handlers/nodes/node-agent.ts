@@ -158,12 +158,12 @@ export const nodeAgentHandlers = {
   },
 
   // This writes nothing, but only the leader knows which nodes are in contact.
-  fetchDependencyStatus: (context, request) => {
+  fetchDependencyStatus: async (context, request) => {
     const node = authenticatedNode(context.state, request);
     const { AllocID, DownAllocIDs } = decode(DependencyStatusRequestSchema, request.body ?? {});
     const alloc = context.state.get("allocations", AllocID);
     if (alloc?.NodeID !== node.ID) throw errors.permissionDenied();
-    return Promise.resolve({ data: dependencyStatus(context, alloc, new Set(DownAllocIDs)) });
+    return { data: await dependencyStatus(context, alloc, new Set(DownAllocIDs)) };
   },
 
   updateNodeAllocations: async (context, request) => {

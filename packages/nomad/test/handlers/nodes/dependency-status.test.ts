@@ -74,6 +74,21 @@ test("a copy on a silent node does not count", async () => {
   expect(await status()).toBe("unmet");
 });
 
+test.each([
+  ["healthy", "met"],
+  ["unhealthy", "unmet"],
+])("a copy that was %s when its agent stopped is %s while its machine responds", async (health, expected) => {
+  const { db, status } = await start();
+  await cluster.report(db, "running", {
+    TaskStates: { t: { State: "running", Health: health, StartedAt: "2026-01-01T00:00:00Z" } },
+  });
+  cluster.quiet.add(A);
+  for (const stage of ["silent", "down"]) {
+    await cluster.secondsUntil(A, stage);
+    expect(await status()).toBe(expected);
+  }
+});
+
 test("after a power cut of all machines, a copy counts only when its new agent has reported it", async () => {
   const { db, status } = await start();
   const { raft } = cluster.server.context;
