@@ -21,6 +21,7 @@ export function assembleDebian(tree, directory, version = manifest.version, arch
   symlinkSync(`../../../lib/steppe/${NOTICES}`, join(directory, "usr/share/doc/steppe", NOTICES));
   install(join(files, "steppe.service"), "lib/systemd/system/steppe.service");
   install(join(files, "podman-scope.conf"), "lib/systemd/system/libpod-.scope.d/steppe.conf");
+  install(join(files, "docker-retry.conf"), "lib/systemd/system/docker.service.d/steppe.conf");
   install(join(files, "steppe.hcl"), "etc/steppe.d/steppe.hcl");
   install(join(files, "steppe.env"), "etc/default/steppe");
   for (const script of ["postinst", "prerm", "postrm"]) install(join(files, script), `DEBIAN/${script}`);

@@ -92,7 +92,38 @@ test("after a restart of the container engine, a service starts when its databas
   await expectNoCrash();
 });
 
-test("a machine with a full disk finishes its boot, and its server starts when there is room", async () => {
+test("a service does not wait for a database whose agent is stopped", async () => {
+  const [database, other] = [cluster.machine("server-2"), cluster.machine("server-3")];
+  const before = (await states())["worker"];
+  await database.type("systemctl stop steppe");
+  await until(async () => /server-2.*disconnected/.test(await cluster.desk.type("steppe node status")), "its absence");
+  await other.type("systemctl restart docker");
+  const after = await until(async () => {
+    const { worker } = await states();
+    return worker.State === "running" && worker.StartedAt !== before.StartedAt && worker;
+  }, "the worker's start");
+  expect(after.Events.map(({ Type }) => Type)).not.toContain("Starting Without Dependency");
+  await database.type("systemctl start steppe");
+  await cluster.waitUntilHealthy();
+});
+
+test("without a leader, a service that has crashed starts again", async () => {
+  const [machine, others] = [
+    cluster.machine("server-3"),
+    ["server-1", "server-2"].map((name) => cluster.machine(name)),
+  ];
+  const container = async () => (await machine.type("docker ps -q --filter name=worker-")).trim();
+  const before = await until(container, "the worker");
+  for (const other of others) await other.type("systemctl stop steppe");
+  const killedMs = Date.now();
+  await machine.type(`docker kill ${before}`);
+  await until(async () => !["", before].includes(await container()), "the worker's restart");
+  console.log(`The worker ran again after ${(Date.now() - killedMs) / 1000} s`);
+  await Promise.all(others.map((other) => other.type("systemctl start steppe")));
+  await cluster.waitUntilHealthy();
+});
+
+test("a machine with a full disk finishes its boot, and its server and Docker start when there is room", async () => {
   const machine = cluster.machine("server-3");
   await machine.type(`systemctl stop steppe
     rm -rf /var/lib/steppe/reserve
@@ -103,9 +134,12 @@ test("a machine with a full disk finishes its boot, and its server starts when t
   expect(await show("StatusText")).toContain("the disk of /var/lib/steppe is full");
   const agent = await show("MainPID");
   await machine.type("systemctl reload steppe");
+  const dockerRestarts = async () => Number(await machine.type("systemctl show --value --property=NRestarts docker"));
+  await until(async () => (await dockerRestarts()) > 3, "more starts than Docker's own unit allows");
 
   await machine.type("rm /var/lib/steppe/filler");
   await cluster.waitUntilHealthy();
   await until(async () => (await show("StatusText")).startsWith("listens on"), "the status of a running server");
   expect(await show("MainPID")).toBe(agent);
+  await until(async () => (await machine.type("systemctl is-active docker || true")) === "active\n", "Docker");
 });
