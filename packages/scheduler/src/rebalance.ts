@@ -146,7 +146,9 @@ function* bestNode(planning: Planning, placer: GroupPlacer, nodes: readonly Node
   let best: Assessment | undefined;
   for (const node of nodes) {
     if (++planning.checks % NODES_PER_SLICE === 0) yield;
-    const found = node.ID === alloc.NodeID ? undefined : placer.assess(node, nameIndex(alloc));
+    // A pull that has failed may work by now, so it must not hide that a group's copies share one node.
+    const isExcluded = node.ID === alloc.NodeID || (planning.mustLeave && placer.images.avoids(node.ID));
+    const found = isExcluded ? undefined : placer.assess(node, nameIndex(alloc));
     if (found && (best === undefined || rank(found) > rank(best))) best = found;
   }
   return best;

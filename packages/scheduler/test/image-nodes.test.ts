@@ -1,8 +1,10 @@
 // Where the copies of a job go whose image only some nodes have.
 import { expect, test } from "@jest/globals";
+import { runToCompletion } from "@steppe/shared";
 import type { Allocation } from "@steppe/structs";
 
 import { errors } from "../../drivers/src/contract/errors.js";
+import { planRebalance } from "../src/index.js";
 import { makeJob, TestState } from "./fixtures.js";
 
 const ReschedulePolicy = { Unlimited: true, Attempts: 0, Delay: 5e9, DelayFunction: "constant" };
@@ -70,6 +72,10 @@ test.each([
     error,
   );
   expect(nodesOf(cluster.reschedule())).toEqual([first, first]);
+  // The pull may work by now.
+  const view = cluster.store.snapshotView();
+  const { Moves } = runToCompletion(planRebalance(view, view.scan("jobs"), cluster.random));
+  expect(Moves.map(({ NodeID }) => NodeID)).toContain(third);
 });
 
 test("an image that no node has is tried on each node once, and then again", () => {

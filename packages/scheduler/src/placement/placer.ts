@@ -220,7 +220,7 @@ export class GroupPlacer {
   /** Undefined if the allocation cannot run on the node. */
   assess(node: Node, index: number): Assessment | undefined {
     const verdict = this.checkNode(node, index);
-    if ("kind" in verdict || this.images.avoids(node.ID)) return undefined;
+    if ("kind" in verdict) return undefined;
     const { binpack, antiAffinity, affinity, spread = 0 } = this.#score(node, verdict.grant, false);
     const load = this.#scope.algorithm === "spread" ? binpack : 0;
     return { node, grant: verdict.grant, antiAffinity, preference: affinity + spread, load };

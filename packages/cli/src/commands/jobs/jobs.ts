@@ -376,6 +376,10 @@ export const jobCommands: readonly Command[] = [
       ...VERBOSE,
     },
     waits: true,
-    run: async (invocation) => (await import("../../handlers/jobs/job-rebalance.js")).rebalance(invocation),
+    run: async (invocation) =>
+      (await import("../../handlers/jobs/job-rebalance.js")).rebalance(
+        invocation,
+        (await import("../../handlers/compose/moves.js")).withImagesAtTarget,
+      ),
   },
 ];

@@ -11,9 +11,13 @@ import { judgeUnreachable } from "../../waiting/unreachable.js";
 import { commandFor, DONE, EXIT, failed, report, type Verdict, worseCode } from "../../waiting/verdict.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
 
-type Move = ResponseOf<"planRebalance">["Moves"][number];
+export type Move = ResponseOf<"planRebalance">["Moves"][number];
 
-export async function rebalance(invocation: Invocation): Promise<number> {
+/** `prepare` returns those of the confirmed moves that can begin. */
+export async function rebalance(
+  invocation: Invocation,
+  prepare: (invocation: Invocation, moves: readonly Move[]) => Promise<Move[]>,
+): Promise<number> {
   const { api, out, flags, verbose } = invocation;
   const [job, pool] = [invocation.args[0], flags.text("node-pool")];
   if ((job === undefined) === (pool === undefined)) throw errors.invalid({ reason: "give either a job or -node-pool" });
@@ -36,10 +40,12 @@ export async function rebalance(invocation: Invocation): Promise<number> {
   out.line();
   if (plan.Incomplete) out.line("The plan has reached its limit: run the command again after these moves");
   if (flags.switch("dry-run") || !(await isConfirmed(invocation, plan.Moves.length))) return 0;
-  await api.request("rebalance", { body: { Moves: plan.Moves } });
-  out.line(`The servers move ${plan.Moves.length} allocation(s), at the pace of each group's migrate block`);
-  let worst: number = EXIT.done;
-  for (const move of flags.switch("detach") ? [] : plan.Moves)
+  const Moves = await prepare(invocation, plan.Moves);
+  let worst: number = Moves.length < plan.Moves.length ? EXIT.failed : EXIT.done;
+  if (Moves.length === 0) return worst;
+  await api.request("rebalance", { body: { Moves } });
+  out.line(`The servers move ${Moves.length} allocation(s), at the pace of each group's migrate block`);
+  for (const move of flags.switch("detach") ? [] : Moves)
     worst = worseCode(worst, await report(invocation, await awaitMove(invocation, move)));
   return worst;
 }
