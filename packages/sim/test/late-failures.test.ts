@@ -69,3 +69,12 @@ test("a new service that relapses fails the deployment, after the other services
     expect(currentVersion(team)).toBe(version);
     expect(webSettings(team)).toEqual(["1", "1"]);
   }));
+
+test("a release of only the database is not judged by a new service that keeps crashing", () =>
+  withTeam(async (team) => {
+    const broken = withBug(FIRST_FILE, "web", "crash");
+    expect(await release(team, { ...broken, only: ["db"] })).toBe(0);
+    expect(await release(team, broken)).toBe(1);
+    const services = broken.services.map((each) => (each.role === "db" ? { ...each, setting: 1 } : each));
+    expect(await release(team, { services, only: ["db"] })).toBe(0);
+  }));

@@ -17,7 +17,7 @@ import {
   volumesOf,
   withSharedVolumes,
 } from "./groups.js";
-import { fallbackOf } from "./history.js";
+import { fallbackOf, lastWorking } from "./history.js";
 import type { Observed, ObservedJob, Wanted } from "./model.js";
 import { releaseOf } from "./releases.js";
 import type { Situation, Stage } from "./situation.js";
@@ -109,9 +109,22 @@ export function withOtherServices(wanted: Wanted, observed: Observed): Wanted {
   return { ...wanted, nodeID: nodeID ?? wanted.nodeID, translation: completed, unnamed: namesOf(others) };
 }
 
-/** The groups that the command does not name, and whose nodes do not respond. The release is not judged by them. */
-export const strandedGroups = ({ wanted, main }: Situation): string[] =>
+/** The groups that the command does not name, and whose nodes do not respond. */
+const strandedGroups = ({ wanted, main }: Situation): string[] =>
   (wanted.unnamed ?? []).filter((name) => isStranded(main, name));
+
+/** A release is not judged by those, nor by an unnamed group that is down and has no version to return to. */
+export function unjudgedGroups(situation: Situation): string[] {
+  const { wanted, main, running } = situation;
+  const neverWorking = (running?.TaskGroups ?? []).filter(
+    (group) =>
+      wanted.unnamed?.includes(group.Name) &&
+      isDown(main, group.Name) &&
+      running &&
+      !lastWorking(main, running, group, false),
+  );
+  return [...strandedGroups(situation), ...namesOf(neverWorking)];
+}
 
 /**
  * A change that waits for the group's node is taken back where that is safe, as the revert of its own release would.

@@ -29,7 +29,7 @@ import { isStorageRemoved, removedStorageText } from "./removed-storage.js";
 import { followRevert } from "./revert.js";
 import { judgeVersion } from "./rollout.js";
 import { outdatedSchedules } from "./schedules.js";
-import { strandedGroups } from "./selection.js";
+import { unjudgedGroups } from "./selection.js";
 import type { Situation, Stage } from "./situation.js";
 import { unreleasedParts } from "./unreleased.js";
 
@@ -198,8 +198,8 @@ const needsNewVersion = ({ main, running }: Situation): boolean =>
 
 function begin(situation: Situation, { released, reason, passwords }: Goal): Step | undefined {
   const { own, main, running } = situation;
-  const stranded = strandedGroups(situation);
-  own.released = namesOf(released).filter((name) => !stranded.includes(name));
+  const unjudged = unjudgedGroups(situation);
+  own.released = namesOf(released).filter((name) => !unjudged.includes(name));
   const hasFailed = needsNewVersion(situation);
   // An earlier run has registered them. A version that holds the others would undo what that run has released since.
   if (reason && running && !hasFailed && released.every((one) => isSameGroup(one, findGroup(running, one.Name)))) {
