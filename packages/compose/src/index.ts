@@ -9,6 +9,7 @@ export {
 } from "./model/load-project.js";
 export type { Location, Problem } from "./model/problems.js";
 export type { Project } from "./model/project.js";
+export { DEFAULT_FILE_NAMES } from "./release/file-record.js";
 export { groupsOf, nodeOf } from "./release/groups.js";
 export { loginOf } from "./release/logins.js";
 export { asRunRecord } from "./release/one-shots.js";

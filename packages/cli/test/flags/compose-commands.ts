@@ -263,13 +263,17 @@ async function composeDown({ steppe, cluster }: Stage): Promise<void> {
       `compose down ${flags} -f tools.yaml`,
       "that tools.yaml lacks (web), and this command acts on all",
     );
-  process.env.COMPOSE_FILE = "tools.yaml";
+  process.env.COMPOSE_PROJECT_NAME = "blog";
   try {
+    writeFileSync("tools.env", "COMPOSE_FILE=tools.yaml");
+    await steppe.fails("compose down --env-file tools.env", "tools.yaml lacks (web)");
+    process.env.COMPOSE_FILE = "tools.yaml";
     for (const verb of ["down", "restart"])
       await steppe.fails(`compose ${verb} -p blog`, /tools.yaml lacks \(web\).*also not in COMPOSE_FILE/);
     await steppe.fails("compose restart -p blog app", 'no service "app"');
   } finally {
     delete process.env.COMPOSE_FILE;
+    delete process.env.COMPOSE_PROJECT_NAME;
   }
   const TaskGroups = [{ Name: "g", Tasks: [{ Name: "t", Driver: "raw_exec", Config: { command: "true" } }] }];
   const schedule = { Type: "batch", Meta: { compose_project: "blog" }, Periodic: { Spec: "0 0 29 2 *" }, TaskGroups };

@@ -9,6 +9,9 @@ import { named } from "./groups.js";
 import type { ProjectState } from "./model.js";
 import type { Situation, Stage } from "./situation.js";
 
+/** In the order in which Docker Compose looks for them. */
+export const DEFAULT_FILE_NAMES = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+
 export const recordFiles: Stage = ({ wanted, observed: { state } }) => {
   const { files: given } = wanted.options;
   if (!given) return undefined;
@@ -26,11 +29,14 @@ export function missingFile(situation: Situation, removals: readonly string[]): 
   const effect = `would remove ${removals.join(", ")}. Name all of the project's files`;
   // 0.2.0 has recorded nothing, and has read only one file.
   if (recorded.length === 0)
-    return isSameApplication(situation) ? undefined : `this run does not keep the project's site, and ${effect}`;
+    return !situation.running || isSameApplication(situation)
+      ? undefined
+      : `this run does not keep the project's site, and ${effect}`;
   if (recorded.every((file) => files.includes(file))) return undefined;
   const lacking = recorded.filter((file) => !hasName(files, file));
   // Each colleague and pipeline has another directory, and a project's only file can have a new name in each release.
-  const mayHaveMoved = (lacking.length === 0 || recorded.length === 1) && !areInOneTree(recorded[0], files[0]);
+  const mayBeRenamed = recorded.length === 1 && (!recorded.some(hasDefaultName) || files.some(hasDefaultName));
+  const mayHaveMoved = (lacking.length === 0 || mayBeRenamed) && !areInOneTree(recorded[0], files[0]);
   if (mayHaveMoved && isSameApplication(situation)) return undefined;
   const missing =
     lacking.length > 0 ? lacking.map((file) => basename(file)) : recorded.filter((file) => !files.includes(file));
@@ -43,13 +49,16 @@ function areInOneTree(one = "", other = ""): boolean {
   return (!isAbsolute(one) && !isAbsolute(other)) || isBelow(one, other) || isBelow(other, one);
 }
 
+const hasDefaultName = (file: string): boolean => DEFAULT_FILE_NAMES.includes(basename(file));
+
 const hasName = (files: readonly string[], file: string): boolean =>
   files.some((other) => basename(other) === basename(file));
 
-function isSameApplication({ running, groups }: Situation): boolean {
-  const [before, after] = [running ? routesOf(running) : [], routesOf({ TaskGroups: [...groups] })];
+function isSameApplication({ main, groups }: Situation): boolean {
+  const [last] = main.versions;
+  const [before, after] = [last ? routesOf(last) : [], routesOf({ TaskGroups: [...groups] })];
   if (before.length > 0) return before.some((route) => after.includes(route));
-  return running === undefined || running.TaskGroups.some(({ Name }) => named(groups, Name));
+  return last === undefined || last.TaskGroups.some(({ Name }) => named(groups, Name));
 }
 
 /** A user can write the variable, so a value that does not parse counts as none. */

@@ -108,9 +108,10 @@ export const checkWithServers: Stage = (situation) => {
   return next && { kind: "dryRun", job: next.job };
 };
 
+/** Also the services of a stopped project, which would silently be missing after its start. */
 function removalsOf(situation: Situation): string[] {
-  const { running, groups } = situation;
-  const services = namesOf(running?.TaskGroups ?? []).filter((name) => !named(groups, name));
+  const { main, groups } = situation;
+  const services = namesOf(main.versions[0]?.TaskGroups ?? []).filter((name) => !named(groups, name));
   return [...services, ...removedJobs(situation).map((id) => `the job "${id}"`)];
 }
 

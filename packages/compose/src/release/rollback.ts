@@ -8,6 +8,7 @@ import {
   type Job,
   ONE_OFF_META,
   REVISION_META,
+  routesOf,
   type TaskGroup,
   writtenPlaces,
 } from "@steppe/structs";
@@ -56,6 +57,7 @@ export type Rollback = { readonly refusal: string } | RollbackPlan;
 type Known = Pick<Observed, "jobs" | "values">;
 
 const NAME_ONE = "`steppe compose releases` lists those that you can name";
+const NAME_IT = "If that is intended, name that release";
 const USE_FILE = "Run the file of that release instead";
 
 export function planRollback(request: RollbackRequest, known: Known): Rollback {
@@ -64,11 +66,7 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
   const history = { versions, deployments };
   const [current] = versions;
   if (!current || current.Stop) return { refusal: `the project "${project}" does not run. ${USE_FILE}` };
-  const scheduled = [
-    ...periodicOf(known),
-    ...versions.flatMap((each) => Object.keys(each.ComposeRelease?.Schedules ?? {})),
-  ];
-  const names = [...new Set([...namesOf(current.TaskGroups), ...scheduled.map((id) => serviceOf(id, project))])];
+  const names = keepableNames(known, versions, current);
   const unknown = keeps.find((name) => !names.includes(name));
   if (unknown) return { refusal: `-keep needs one of ${names.join(", ")}, not "${unknown}"` };
   const target = chooseTarget(history, current, request.version);
@@ -105,6 +103,12 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
   } = schedulesOf(request, known, scheduleRevisionsOf(versions, target, periodic), releaseOf(versions, current));
   if (risks.length + obstacles.length > 0) return { refusal: [...risks, ...obstacles].join("\n") };
   const removed = namesOf(current.TaskGroups).filter((name) => !named(groups, name));
+  if (
+    request.version === undefined &&
+    removed.length > 0 &&
+    (losesDomains(current, groups) || groups.every(isDatabase))
+  )
+    return { refusal: `release ${rollbackTo} lacks ${removed.join(", ")}, so the site would be down. ${NAME_IT}` };
   const staying = kept.filter((group) => !isSameGroup(group, named(old, group.Name)));
   if (
     staying.length > 0 &&
@@ -127,6 +131,16 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
   const options = { rollbackTo, checkIndex: current.JobModifyIndex };
   return { target, wanted: { translation, namespace: current.Namespace, key: "", nodeID, options }, lines };
 }
+
+/** The services and the schedules, also removed ones. */
+function keepableNames(known: Known, versions: readonly Job[], { ID, TaskGroups }: Job): string[] {
+  const released = versions.flatMap((each) => Object.keys(each.ComposeRelease?.Schedules ?? {}));
+  const scheduled = [...periodicOf(known), ...released].map((id) => serviceOf(id, ID));
+  return [...new Set([...namesOf(TaskGroups), ...scheduled])];
+}
+
+const losesDomains = (current: Job, TaskGroups: TaskGroup[]): boolean =>
+  routesOf(current).length > 0 && routesOf({ TaskGroups }).length === 0;
 
 /** The storage's constraint follows those of `deploy.placement`. */
 const nodeConstraintOf = ({ Constraints }: TaskGroup) =>

@@ -337,6 +337,7 @@ describe("a run", () => {
       ["a file with the site, in the repository", ["a.yaml"], ["web.yaml"], [SITE], /from a.yaml.*remove worker/],
       ["that file in a folder of the repository", ["a.yaml"], ["web/a.yaml"], [SITE], /from a.yaml.*remove worker/],
       ["that file in a folder below", ["/a/a.yaml"], ["/a/web/a.yaml"], [SITE], /from \/a\/a.yaml.*remove worker/],
+      ["a file with the site beside the default one", ["/a/compose.yaml"], ["/a/web.yaml"], [SITE], /remove worker/],
       ["that file in a folder above", ["/a/prod/a.yaml"], ["/a/a.yaml"], [SITE], /remove worker/],
       [
         "a file without the site, after 0.2.0",
@@ -351,11 +352,21 @@ describe("a run", () => {
       expect([allowed.refusal, allowed.state?.files]).toEqual([undefined, JSON.stringify(files)]);
     });
 
+    test("is refused for a forgotten file after a stop, and a file that has lost a service says so", async () => {
+      const observed = clusterWith([[SITE, WORKER]]);
+      Object.assign(observed.jobs.get("shop").versions[0], { Stop: true });
+      const files = ["a.yaml", "prod.yaml"];
+      const stopped = { ...observed, state: { ...observed.state, files: JSON.stringify(files) } };
+      expect((await plan([SITE], stopped, { files: ["a.yaml"] })).refusal).toMatch(/prod.yaml.*would remove worker/);
+      expect((await plan([SITE], stopped, { files })).said.join()).toContain("the release removes them: worker");
+    });
+
     test.each([
       ["removes nothing", ["a.yaml", "prod.yaml"], ["a.yaml"], [SITE, WORKER]],
       ["adds a file", ["a.yaml"], ["a.yaml", "prod.yaml"], [SITE]],
       ["is in another checkout", ["/ci/a.yaml", "/ci/prod.yaml"], ["/me/a.yaml", "/me/prod.yaml"], [SITE]],
       ["has renamed the only file", ["/a/v1.yaml"], ["/a/v2.yaml"], [SITE]],
+      ["has another default name", ["/a/docker-compose.yml"], ["/a/compose.yaml"], [SITE]],
       ["is in a copy of the repository", ["a.yaml"], ["/tmp/copy/a.yaml"], [SITE]],
       ["is in a folder with a longer name", ["/shop/a.yaml"], ["/shop-2/a.yaml"], [SITE]],
       ["keeps the site of a release without that record", [], ["a.yaml"], [SITE]],

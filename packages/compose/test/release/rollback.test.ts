@@ -100,6 +100,15 @@ test.each([
   expect(await cluster.rollBack()).toMatch(outcome);
 });
 
+test.each([
+  ["only a database", [database()]],
+  ["no service with a domain", [database(), web(1, "", "worker")]],
+])("a rollback to a release with %s has to name it", async (_, first) => {
+  const cluster = await Cluster.after(first, [...first, web(1, 'x-https: "shop.example.com:80"')]);
+  expect(await cluster.rollBack()).toMatch(/^release 0 lacks web, so the site would be down/);
+  expect(await cluster.rollBack({ version: 0 })).not.toMatch(/web/);
+});
+
 test("repeating a rollback that has ended while it moved a domain back finishes it", async () => {
   const DOMAIN = 'x-https: "shop.example.com:80"';
   const cluster = await Cluster.after([web(1, DOMAIN)], [web(2), web(2, DOMAIN, "api")]);

@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 
 import {
+  DEFAULT_FILE_NAMES,
   isReleasedJob,
   listedFiles,
   type LoadOptions,
@@ -17,8 +18,6 @@ import type { Invocation } from "../../invocation.js";
 import { jobsNear, type ProjectJobRow, projectOf } from "../../objects/project-jobs.js";
 import { loadOptionsOf, problemLine } from "./project.js";
 
-const FILE_NAMES = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
-
 /** The files that Docker Compose would read, apart from an override that nobody has named. Empty if there are none. */
 export function findFiles({ flags }: Invocation): readonly string[] {
   if (flags.has("file")) return flags.list("file");
@@ -26,7 +25,7 @@ export function findFiles({ flags }: Invocation): readonly string[] {
   for (let directory = process.cwd(); ; directory = dirname(directory)) {
     const listed = listedFiles({ directory, environment: process.env, envFiles });
     const files =
-      listed.length > 0 ? listed : FILE_NAMES.filter((name) => existsSync(join(directory, name))).slice(0, 1);
+      listed.length > 0 ? listed : DEFAULT_FILE_NAMES.filter((name) => existsSync(join(directory, name))).slice(0, 1);
     if (files.length > 0 || directory === dirname(directory))
       return files.map((file) => relative("", resolve(directory, file)));
   }
@@ -38,11 +37,16 @@ export function requireFiles(invocation: Invocation): readonly string[] {
   throw errors.invalid({ reason: "no compose.yaml is in this directory or above it: go to the project, or add -file" });
 }
 
+/** The shell's project name also holds in the directory of a tool's file, where the flag is typed for one command. */
+const meansFiles = (invocation: Invocation): boolean =>
+  invocation.flags.has("project-name")
+    ? invocation.flags.has("file") || Boolean(process.env["COMPOSE_FILE"])
+    : findFiles(invocation).length > 0;
+
 function identify(invocation: Invocation, changesAll: boolean): { name: string; options?: LoadOptions } {
   const given = invocation.flags.text("project-name") ?? (process.env["COMPOSE_PROJECT_NAME"] || undefined);
   if (given === "") throw errors.emptyArgument();
-  const namesFile = invocation.flags.has("file") || Boolean(process.env["COMPOSE_FILE"]);
-  if (given !== undefined && !(changesAll && namesFile)) return { name: given };
+  if (given !== undefined && !(changesAll && meansFiles(invocation))) return { name: given };
   const options = loadOptionsOf(invocation.with(requireFiles(invocation)));
   if (given !== undefined) return { name: given, options };
   const { name, problems } = loadProjectName(options);
