@@ -8,7 +8,13 @@ import { answeredCall } from "./answered-call.js";
 
 const OLD_ID = "11111111-2222-3333-4444-555555555555";
 const NODE_ID = "99999999-2222-3333-4444-555555555555";
-const JOB = { ID: "web", Namespace: "default", Type: "service", Version: 1, TaskGroups: [{ Name: "g", Count: 0 }] };
+const JOB = {
+  ID: "web",
+  Namespace: "default",
+  Type: "service",
+  Version: 1,
+  TaskGroups: [{ Name: "g", Count: 0, Tasks: [] }],
+};
 const EVALUATION = { ID: "e", Status: "complete", JobID: "web", Namespace: "default", Type: "service" };
 
 const RUNNING = {
@@ -116,7 +122,15 @@ test("job scale does not take a copy that was stopped for being lost as its surp
 describe.each(["job restart -yes web", "job restart -yes -reschedule web", "job rebalance -yes web"])(
   "%s",
   (command) => {
-    const move = { AllocID: OLD_ID, Name: RUNNING.Name, FromNodeName: "node-1", NodeName: "node-2", Reason: "spread" };
+    const move = {
+      AllocID: OLD_ID,
+      Name: RUNNING.Name,
+      JobID: "web",
+      Namespace: "default",
+      FromNodeName: "node-1",
+      NodeName: "node-2",
+      Reason: "spread",
+    };
     const plan: Routes = { "/v1/jobs/rebalance": () => ({ Moves: [move], Skipped: [] }) };
 
     test.each([
