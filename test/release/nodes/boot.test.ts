@@ -134,12 +134,21 @@ test("a machine with a full disk finishes its boot, and its server and Docker st
   expect(await show("StatusText")).toContain("the disk of /var/lib/steppe is full");
   const agent = await show("MainPID");
   await machine.type("systemctl reload steppe");
-  const dockerRestarts = async () => Number(await machine.type("systemctl show --value --property=NRestarts docker"));
-  await until(async () => (await dockerRestarts()) > 3, "more starts than Docker's own unit allows");
 
   await machine.type("rm /var/lib/steppe/filler");
   await cluster.waitUntilHealthy();
   await until(async () => (await show("StatusText")).startsWith("listens on"), "the status of a running server");
   expect(await show("MainPID")).toBe(agent);
+  await until(async () => (await machine.type("systemctl is-active docker || true")) === "active\n", "Docker");
+});
+
+// On a full disk, Docker can find just enough room. So this test makes its start fail in another way.
+test("Docker starts by itself after more failed starts than its own unit allows", async () => {
+  const machine = cluster.machine("server-1");
+  await machine.write("/etc/systemd/system/docker.service.d/test.conf", "[Service]\nExecStartPre=test -e /run/ok\n");
+  await machine.type("systemctl daemon-reload; systemctl restart docker || true");
+  const dockerRestarts = async () => Number(await machine.type("systemctl show --value --property=NRestarts docker"));
+  await until(async () => (await dockerRestarts()) > 3, "more starts than Docker's own unit allows");
+  await machine.type("touch /run/ok");
   await until(async () => (await machine.type("systemctl is-active docker || true")) === "active\n", "Docker");
 });
