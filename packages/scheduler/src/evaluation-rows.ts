@@ -46,7 +46,12 @@ export function blockedFields(info: BlockedInfo): Partial<Evaluation> {
   };
 }
 
-/** Creates a follow-up evaluation that runs at `atMs`, after a reschedule delay or a disconnect timeout. */
+const DELAY_DESCRIPTIONS: Readonly<Record<string, string>> = {
+  [EvalTrigger.maxDisconnectTimeout]: "created for delayed disconnect timeout",
+  [EvalTrigger.stopOrder]: "created to stop the groups that others depend on",
+};
+
+/** Creates a follow-up evaluation that runs at `atMs`. */
 export function delayedEvaluation(
   previous: Evaluation,
   atMs: number,
@@ -55,10 +60,7 @@ export function delayedEvaluation(
   random: Random,
 ): Evaluation {
   return nextEvaluation(previous, trigger, newIdAndTime(nowMs, random), {
-    StatusDescription:
-      trigger === EvalTrigger.maxDisconnectTimeout
-        ? "created for delayed disconnect timeout"
-        : "created for delayed rescheduling",
+    StatusDescription: DELAY_DESCRIPTIONS[trigger] ?? "created for delayed rescheduling",
     WaitUntil: formatTimestamp(atMs),
   });
 }

@@ -42,6 +42,7 @@ import { presentGroup } from "./reconciliation/renamed-copies.js";
 import { queueBlockedGroup, placeAll } from "./reconciliation/replacements.js";
 import { withoutNeedlessCanaries } from "./reconciliation/reverts.js";
 import { standInsOfRemovedGroup } from "./reconciliation/regrouping.js";
+import { holdDependencies } from "./reconciliation/stop-order.js";
 import { StopReason } from "./reconciliation/stop-reasons.js";
 import { jsonEqual, needsReplacement } from "./reconciliation/task-changes.js";
 
@@ -63,6 +64,7 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
   const groups = job?.TaskGroups ?? [];
   const keptGroups: TaskGroup[] = [];
   const regrouped = regroupedStandIns(run, byGroup, deployments);
+  const held = holdDependencies(run);
   for (const [name, allocs] of byGroup) {
     const kept = run.keptGroup(name);
     if (kept) keptGroups.push(kept);
@@ -70,7 +72,7 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
       stopRemovedGroup(
         run,
         name,
-        allocs.filter((one) => !regrouped.has(one)),
+        allocs.filter((one) => !regrouped.has(one) && !held.has(one)),
       );
   }
   if (!job) return run.finish();
@@ -154,7 +156,7 @@ function* reconcile(
 const placesAny = ({ placements, missing }: GroupChanges): boolean => placements.length + missing > 0;
 
 /** The job is stopped or purged, or no longer has this group. Completed allocations are left alone. */
-function stopRemovedGroup(run: EvaluationRun, name: string, allocs: readonly Allocation[]): void {
+export function stopRemovedGroup(run: EvaluationRun, name: string, allocs: readonly Allocation[]): void {
   const changes = stopGroup(allocs);
   run.builder.countUpdates(name, changes.updates);
   for (const stop of changes.stops) run.stop(stop);

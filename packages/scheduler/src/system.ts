@@ -16,12 +16,7 @@ import {
 } from "@steppe/structs";
 import { DisruptionBudget, dueForReplacement } from "./availability.js";
 import { allocationName } from "./reconciliation/allocation-row.js";
-import {
-  type ClassifiedAllocations,
-  classifyAllocations,
-  isOfVersion,
-  needsStop,
-} from "./reconciliation/classification.js";
+import { type ClassifiedAllocations, classifyAllocations, isOfVersion } from "./reconciliation/classification.js";
 import type { SchedulerResult } from "./context.js";
 import {
   beginsDeployment,
@@ -38,11 +33,12 @@ import { evaluateAgain } from "./reconciliation/follow-ups.js";
 import { noUpdates } from "./reconciliation/reconciler.js";
 import { nextTracker, systemEvictionPolicy } from "./reconciliation/reschedule.js";
 import { withoutNeedlessCanaries } from "./reconciliation/reverts.js";
+import { holdDependencies } from "./reconciliation/stop-order.js";
 import { StopReason } from "./reconciliation/stop-reasons.js";
 import { mayReturn, sortSystemAllocations, type SystemAllocations } from "./reconciliation/system-group.js";
 import { runningVersion } from "./reconciliation/running-version.js";
 import { needsReplacement } from "./reconciliation/task-changes.js";
-import { endDeployment, groupAllocations } from "./service.js";
+import { endDeployment, groupAllocations, stopRemovedGroup } from "./service.js";
 
 const NODES_PER_SLICE = 16;
 const NO_UPDATES = { mayPlace: false, replacements: 0 };
@@ -84,10 +80,16 @@ export function* scheduleSystem(run: EvaluationRun): Generator<void, SchedulerRe
   const byGroup = groupAllocations(run.allocs);
   for (const { Name } of job?.TaskGroups ?? []) run.queued[Name] = 0;
   const keptGroups: TaskGroup[] = [];
+  const held = holdDependencies(run);
   for (const [name, allocs] of byGroup) {
     const kept = run.keptGroup(name);
     if (kept) keptGroups.push(kept);
-    else if (!findGroup(job, name)?.Count) stopGroup(run, name, allocs);
+    else if (!findGroup(job, name)?.Count)
+      stopRemovedGroup(
+        run,
+        name,
+        allocs.filter((one) => !held.has(one)),
+      );
   }
   if (!job) return run.finish();
   const works: GroupWork[] = [];
@@ -112,16 +114,6 @@ export function* scheduleSystem(run: EvaluationRun): Generator<void, SchedulerRe
     }
   }
   return run.finish();
-}
-
-function stopGroup(run: EvaluationRun, name: string, allocs: readonly Allocation[]): void {
-  const updates = noUpdates();
-  for (const alloc of allocs) {
-    if (!needsStop(alloc)) continue;
-    run.stop({ alloc, reason: StopReason.notNeeded });
-    updates.Stop++;
-  }
-  run.builder.countUpdates(name, updates);
 }
 
 /** Finds the nodes that need a placement, and stops surplus allocations. */

@@ -47,6 +47,7 @@ export * from "./objects/jobs/run.js";
 export * from "./rules/disk-pressure.js";
 export * from "./rules/task-failure.js";
 export * from "./rules/jobs/disconnect-policy.js";
+export * from "./rules/jobs/needed-groups.js";
 export * from "./rules/jobs/outcomes.js";
 export * from "./objects/keys.js";
 export * from "./api/list-stubs.js";

@@ -47,6 +47,21 @@ services:
   tool: { image: "busybox:1", profiles: [tools], command: echo a tool }
 volumes: { pgdata: {}, notes: {} }
 `;
+/** After its signal, a job needs three more seconds, and then a new connection to the database. */
+const LAST_JOB = `trap 'sleep 3; echo "finished with the page $(wget -qO- http://db:5432/)" | tee -a /notes/jobs; exit' TERM; echo begun; sleep inf & wait`;
+const WORKERS = `
+name: works
+x-quick: &quick { deploy: { update_config: { monitor: 1s } } }
+services:
+  db: { <<: *quick, image: "postgres:15", stop_grace_period: 1s, volumes: ["pgdata:${DATA}"] }
+  worker:
+    <<: *quick
+    image: busybox:1
+    command: ${JSON.stringify(["sh", "-c", LAST_JOB.replaceAll("$", "$$$$")])}
+    volumes: ["notes:/notes"]
+    depends_on: [db]
+volumes: { pgdata: {}, notes: {} }
+`;
 const BYTES = randomBytes(12_000_000);
 const SUM = createHash("md5").update(BYTES).digest("hex");
 
@@ -87,7 +102,13 @@ unlessMissing(missingForDockerMachine).describe("the daily commands, with a team
       machine.push(`shop:${version}`, `ENV VERSION=${version}`, 'ENTRYPOINT ["env", "ENTERED=yes"]');
     await machine.stopRegistry();
     await machine.startRegistry("team:hunter2");
-    const files = { "compose.yaml": FILE, "team.hcl": POLICY, "site.conf": "a setting\n", bytes: BYTES };
+    const files = {
+      "compose.yaml": FILE,
+      "works.yaml": WORKERS,
+      "team.hcl": POLICY,
+      "site.conf": "a setting\n",
+      bytes: BYTES,
+    };
     for (const [name, content] of Object.entries(files)) writeFileSync(machine.path(name), content);
     await steppe("namespace apply team");
     await steppe("acl policy apply team team.hcl");
@@ -132,10 +153,14 @@ unlessMissing(missingForDockerMachine).describe("the daily commands, with a team
   test("with a terminal, the end of the input ends neither the command nor its output", async () => {
     const script = "cat >/dev/null; sleep 1; echo dump; exit 4";
     await inside("web", `echo '${script}' >/local/late.sh`);
-    for (const flags of ["-t", "-it", "-t -i=false"])
-      expect(await steppe(`compose exec ${flags} web sh /local/late.sh`, { code: 4 })).toBe("dump\r\n");
-    for (const verb of ["exec", "run"])
-      expect(await steppe(`compose ${verb} -t web sh`, { input: "echo $((6 * 7))\n" })).toContain("42\r\n");
+    const inJob = "exec -job -task web -t shop";
+    for (const command of [inJob, "compose exec -t -i=false web"])
+      expect(await steppe(`${command} sh /local/late.sh`, { code: 4 })).toBe("dump\r\n");
+    for (const command of [inJob, "compose run -t web"])
+      expect(await steppe(`${command} sh`, { input: "echo $((6 * 7))\n" })).toContain("42\r\n");
+    // As in Docker Compose, `compose exec` gives a pipe no terminal.
+    for (const flags of ["-t", "-it"])
+      expect(await steppe(`compose exec ${flags} web sh /local/late.sh`, { code: 4 })).toBe("dump\n");
   });
 
   test("restart takes a service after those that it depends on", async () => {
@@ -282,5 +307,19 @@ unlessMissing(missingForDockerMachine).describe("the daily commands, with a team
     await steppe("job stop -purge shop");
     await steppe(`registry logout ${REGISTRY}`);
     expect(await steppe("var list -out terse")).toBe("nomad/jobs/shop/~compose\n");
+  });
+
+  test("a worker and a one-off command keep their database until they have exited", async () => {
+    await steppe("compose -f works.yaml up -d");
+    const { outcome } = await begin("compose -f works.yaml run worker sh", "begun", `${LAST_JOB}\n`);
+    await steppe("compose -f works.yaml down");
+    expect((await outcome).output).toContain("finished with the page of the image\n");
+    expect(machine.containers("db")).toEqual([]);
+    await steppe("compose -f works.yaml up -d");
+    await steppe("job stop -purge works");
+    await steppe("compose -f works.yaml up -d");
+    expect(await steppe("compose -f works.yaml exec worker cat /notes/jobs")).toBe(
+      "finished with the page of the image\n".repeat(2),
+    );
   });
 });

@@ -18,12 +18,13 @@ const DELAY_WINDOW_MS = 5000;
 const POLL_MS = { least: 2048, most: 65_536 };
 
 /** Has the job evaluated at this time, unless that is planned already. No allocation refers to the evaluation. */
-export function evaluateAt({ evaluation, context, created, view }: EvaluationRun, atMs: number): void {
+export function evaluateAt(run: EvaluationRun, atMs: number, trigger: string = EvalTrigger.allocReschedule): void {
+  const { evaluation, context, created, view } = run;
   const isForTime = ({ ID, Status, WaitUntil }: Evaluation): boolean =>
     ID !== evaluation.ID && Status === EvalStatus.pending && parseTimestampMs(WaitUntil ?? "") === atMs;
   if (created.some(isForTime)) return;
   if (view.byIndex("evaluations", "byJob", jobKey(evaluation.Namespace, evaluation.JobID)).some(isForTime)) return;
-  created.push(delayedEvaluation(evaluation, atMs, EvalTrigger.allocReschedule, context.nowMs, context.random));
+  created.push(delayedEvaluation(evaluation, atMs, trigger, context.nowMs, context.random));
 }
 
 /**
@@ -34,13 +35,17 @@ export function evaluateAgain(run: EvaluationRun, placesNow: boolean): void {
   const { nowMs } = run.context;
   const placedMs = run.allocs.reduce((last, { CreateTime }) => Math.max(last, CreateTime / NS_PER_MS), 0);
   const delayMs = Math.min(Math.max(placesNow ? 0 : (nowMs - placedMs) / 2, POLL_MS.least), POLL_MS.most);
-  // With multiples of a power of two, the evaluations of one period all plan the same one.
-  evaluateInNextPeriod(run, 2 ** Math.floor(Math.log2(delayMs)));
+  evaluateAfterAbout(run, delayMs);
+}
+
+/** For a delay that grows. With multiples of a power of two, the evaluations of one period all plan the same one. */
+export function evaluateAfterAbout(run: EvaluationRun, delayMs: number, trigger?: string): void {
+  evaluateInNextPeriod(run, 2 ** Math.floor(Math.log2(delayMs)), trigger);
 }
 
 /** Has the job evaluated at a multiple of `periodMs`, between half a period and one and a half from now. */
-export function evaluateInNextPeriod(run: EvaluationRun, periodMs: number): void {
-  evaluateAt(run, (Math.round(run.context.nowMs / periodMs) + 1) * periodMs);
+export function evaluateInNextPeriod(run: EvaluationRun, periodMs: number, trigger?: string): void {
+  evaluateAt(run, (Math.round(run.context.nowMs / periodMs) + 1) * periodMs, trigger);
 }
 
 /** A timer whose nodes have returned would keep a finished job `pending` until it is due. */

@@ -52,6 +52,7 @@ export const EvalTrigger = {
   preemption: "preemption",
   reconnect: "reconnect",
   maxDisconnectTimeout: "max-disconnect-timeout",
+  stopOrder: "stop-order",
 } as const;
 
 export const AllocDesiredStatus = { run: "run", stop: "stop", evict: "evict" } as const;

@@ -9,7 +9,7 @@ import { keyAndValue } from "../../flags.js";
 import { idText, timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { findCollectedJob } from "../../objects/collected-job.js";
-import { findProject, type ProjectJobRow, projectOf } from "../../objects/project-jobs.js";
+import { findProject, type ProjectJobRow, projectOf, runsOf } from "../../objects/project-jobs.js";
 import { resolveJob, undefinedIfDenied } from "../../objects/resolve.js";
 import { targetJob } from "../../objects/target.js";
 import { byId, type NamespacedId } from "../../request.js";
@@ -37,22 +37,33 @@ async function follow(
   return followEvaluation(invocation, response, awaitsCopies ? {} : undefined);
 }
 
+/** It loads all of `@steppe/structs`, which the stop of one plain job does not need. */
+const stopOrder = () => import("../../objects/stop-order.js");
+
 export async function stopJob(invocation: Invocation): Promise<number> {
   if (invocation.flags.switch("queued")) return stopQueued(invocation);
   const stopping: Stopping[] = [];
+  const waits = !invocation.flags.switch("detach");
   // After a purge, a repeated ID would be taken for the prefix of another job.
-  for (const given of new Set(invocation.args)) {
-    const jobs = await findProject(invocation.api, given);
+  const names = [...new Set(invocation.args)];
+  const stops =
+    waits && names.length > 1
+      ? await (await stopOrder()).dependentsFirst(invocation, names)
+      : names.map((given) => ({ given, dependents: [] }));
+  for (const { given, dependents } of stops) {
+    if (dependents.length > 0) await (await stopOrder()).awaitExits(invocation, dependents);
+    let jobs = await findProject(invocation.api, given);
     const [first] = jobs;
+    if (waits && runsOf(jobs).length > 0) jobs = await (await stopOrder()).stopRuns(invocation, given, jobs);
     // A Compose project may have only batch jobs left.
     if (!first || jobs.some(({ ID }) => ID === given)) stopping.push(...(await stopOne(invocation, given)));
     if (!first) continue;
     const { stopRestOfProject } = await import("../../objects/project-removal.js");
     // That includes dead jobs, whose lost copies may still run.
-    if (!invocation.flags.switch("detach")) stopping.push(...jobs.filter(({ ID }) => ID !== given));
+    if (waits) stopping.push(...jobs.filter(({ ID }) => ID !== given));
     await stopRestOfProject(invocation, { ID: given, Namespace: first.Namespace }, jobs);
   }
-  // The waits come last, so that a task that takes long to stop does not delay the other jobs.
+  // These waits come last, so that a task that takes long to stop delays only the jobs that it needs.
   const verdicts: Verdict[] = [];
   for (const job of stopping) verdicts.push(await inRegion(invocation, job.region, () => awaitStop(invocation, job)));
   let worst: number = EXIT.done;

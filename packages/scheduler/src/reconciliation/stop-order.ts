@@ -1,0 +1,69 @@
+// The groups of a stopped job stop in the reverse order of their `depends_on`. The scheduler delays the stop, and not the
+// node, because an allocation that the servers have stopped loses its name and its place in the cluster network.
+import { NS_PER_MS } from "@steppe/shared";
+import { jobKeyOf } from "@steppe/state";
+import {
+  type Allocation,
+  clientTerminal,
+  EvalTrigger,
+  findGroup,
+  hasDependencies,
+  hasStarted,
+  isUnresponsiveNode,
+  stopsBefore,
+  stopTimeMs,
+  terminalStatus,
+} from "@steppe/structs";
+
+import type { EvaluationRun } from "../evaluation-run.js";
+import { evaluateAfterAbout } from "./follow-ups.js";
+
+/** For each group's stop to reach its nodes, and for the reports of the exits. */
+const MARGIN_MS = 15_000;
+const POLL_MS = { least: 256, most: 16_384 };
+
+/**
+ * The allocations of a stopped or purged job that keep running, because one that needs them has not exited. If there
+ * are any, this plans the next evaluation. That is a stored timer, so a leader of an older release ends the stop too.
+ */
+export function holdDependencies(run: EvaluationRun): ReadonlySet<Allocation> {
+  const { view, allocs, context } = run;
+  if (run.activeJob || !allocs.some(({ Job }) => hasDependencies(Job))) return new Set();
+  const present = allocs.filter((alloc) => {
+    const node = clientTerminal(alloc) ? undefined : view.get("nodes", alloc.NodeID);
+    return node !== undefined && !isUnresponsiveNode(node);
+  });
+  const kinds = byGroupAndVersion(present);
+  const samples = kinds.map(([first]) => first);
+  const comesFirst = stopsBefore(samples);
+  const needed = kinds.filter(([first]) => samples.some((other) => comesFirst(other, first))).flat();
+  // An operator's `alloc stop`, and a drain, end the wait of that allocation.
+  const held = needed.filter((one) => !terminalStatus(one) && hasStarted(one) && !one.DesiredTransition?.Migrate);
+  const waitedMs = held.length > 0 ? context.nowMs - stoppedAtMs(run) : Infinity;
+  if (waitedMs >= limitMs(allocs)) return new Set();
+  const delayMs = Math.min(Math.max(waitedMs / 4, POLL_MS.least), POLL_MS.most);
+  evaluateAfterAbout(run, delayMs, EvalTrigger.stopOrder);
+  return new Set(held);
+}
+
+function byGroupAndVersion(allocs: readonly Allocation[]): [Allocation, ...Allocation[]][] {
+  const kinds = Map.groupBy(allocs, ({ Job, TaskGroup }) => `${Job.CreateIndex}/${Job.Version}/${TaskGroup}`);
+  return [...kinds.values()] as [Allocation, ...Allocation[]][];
+}
+
+/** A purge leaves only its evaluation. */
+function stoppedAtMs({ job, view, evaluation }: EvaluationRun): number {
+  if (job) return job.SubmitTime / NS_PER_MS;
+  const purges = view
+    .byIndex("evaluations", "byJob", jobKeyOf(evaluation))
+    .filter(({ TriggeredBy }) => TriggeredBy === EvalTrigger.jobDeregister);
+  return purges.reduce((last, { CreateTime }) => Math.max(last, CreateTime / NS_PER_MS), -Infinity);
+}
+
+/** Enough for all groups to stop one after the other. A task that needs longer waits for a frozen container engine. */
+function limitMs(allocs: readonly Allocation[]): number {
+  const longest = new Map<string, number>();
+  for (const { Job, TaskGroup } of allocs)
+    longest.set(TaskGroup, Math.max(longest.get(TaskGroup) ?? 0, stopTimeMs(findGroup(Job, TaskGroup))));
+  return longest.values().reduce((sum, timeMs) => sum + timeMs + MARGIN_MS, 0);
+}
