@@ -4,7 +4,6 @@ import { loadProject, translateProject } from "@steppe/compose";
 import { canonicalizeJob, decodeJob } from "@steppe/structs";
 
 import { chooseImages, pullChosenImages } from "../src/handlers/compose/images.js";
-import { withImagesAtTarget } from "../src/handlers/compose/moves.js";
 
 /** The ID of the image that a node has under the name, or else its status. */
 type Nodes = Record<string, string>;
@@ -30,7 +29,6 @@ function cluster(nodes: Nodes, registry?: string) {
   const request = (name: string, { body }) => {
     const web = { DestructiveUpdate: Number(state.isChanged) };
     if (name === "planJob") return Promise.resolve({ Annotations: { DesiredTGUpdates: { web } } });
-    if (name === "getJob") return Promise.resolve(state.job);
     state.pulls++;
     const Nodes = Object.entries(state.nodes).map(([NodeName, own]) => ({ NodeName, ...pullOn(own, body) }));
     return Promise.resolve({ Nodes: Nodes.map((node) => ({ ...node, NodeID: node.NodeName })) });
@@ -58,7 +56,7 @@ function cluster(nodes: Nodes, registry?: string) {
   }
   const invocation = { api: { request }, command: { waits: true }, note: (text) => state.notes.push(text) };
   const rollBackTo = (job: object) => pullChosenImages(invocation, job, state.job);
-  return Object.assign(state, { run, rollBackTo, move: (moves) => withImagesAtTarget(invocation, moves) });
+  return Object.assign(state, { run, rollBackTo });
 }
 
 test("a node with an old image under the tag gets the one that another has just pulled", async () => {
@@ -147,13 +145,4 @@ test("a rollback needs the old image on one node, unless a copy cannot move ther
     await expect(shop.rollBackTo(job)).rejects.toThrow("on node b");
   shop.nodes.a = "two";
   await expect(shop.rollBackTo(old)).rejects.toThrow("nothing was changed, because on node a: denied");
-});
-
-test("a rebalance moves no copy to a node that cannot get its image", async () => {
-  const shop = cluster({ a: "" }, "one");
-  await shop.run();
-  Object.assign(shop, { nodes: { b: "one", c: "" }, registry: undefined });
-  const moves = ["b", "c"].map((NodeID, at) => ({ JobID: "shop", Name: `shop.web[${at}]`, FromNodeName: "a", NodeID }));
-  expect(await shop.move(moves)).toEqual([moves[0]]);
-  expect(shop.notes).toEqual([expect.stringMatching(/^shop.web\[1\] stays on a, because on node c: denied/)]);
 });

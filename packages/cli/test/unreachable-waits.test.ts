@@ -148,6 +148,20 @@ describe.each(["job restart -yes web", "job restart -yes -reschedule web", "job 
   },
 );
 
+test("job rebalance says why the servers have dropped a move", async () => {
+  const move = { AllocID: OLD_ID, Name: RUNNING.Name, FromNodeName: "node-1", NodeName: "node-2", Reason: "spread" };
+  const DesiredTransition = { MoveTo: "", MoveFailure: "the new node cannot get app:1: denied" };
+  const plan: Routes = { "/v1/jobs/rebalance": () => ({ Moves: [move], Skipped: [] }) };
+  expect(
+    await run("job rebalance -yes web", { ...plan, ...copyThatBecomes({ ...RUNNING, DesiredTransition }) }),
+  ).toEqual({
+    code: 1,
+    text: expect.stringContaining(
+      "web.g[0] stays on node-1 and does not move to node-2, because the new node cannot get app:1: denied",
+    ),
+  });
+});
+
 test.each([
   ["run", UNREACHABLE],
   ["stop", DONE],

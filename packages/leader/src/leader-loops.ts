@@ -8,6 +8,7 @@ import { missedSystemJobs } from "./allocations/missed-system-jobs.js";
 import { MissingImages } from "./allocations/missing-images.js";
 import { RestartCoordinator } from "./allocations/restart-coordinator.js";
 import { strandedAllocations } from "./allocations/stranded-allocations.js";
+import { type PullContext, TargetImages } from "./allocations/target-images.js";
 import { GarbageCollector } from "./cluster/garbage-collector.js";
 import type { GarbageThresholds } from "./cluster/garbage.js";
 import { ClusterNetworkLoop } from "./cluster-network/network-loop.js";
@@ -80,7 +81,7 @@ export class LeaderLoops {
   /** The origin of the state before a restore. */
   #origin = "";
 
-  constructor(context: LeaderContext, options: LeaderOptions = {}) {
+  constructor(context: PullContext, options: LeaderOptions = {}) {
     this.#context = context;
     this.broker = new EvaluationBroker(context.clock, () => this.#worker.notify());
     this.applier = new PlanApplier(context, this.#usages);
@@ -94,7 +95,8 @@ export class LeaderLoops {
     const { failoverHeartbeatTTLMs: failoverTTLMs, machines } = options;
     this.heartbeats = new Heartbeats(context, { failoverTTLMs, machines });
     this.deploymentWatcher = new DeploymentWatcher(context, this.#dryRuns, this.heartbeats);
-    this.drainer = new Drainer(context, this.applier, turns);
+    const targetImages = new TargetImages(context);
+    this.drainer = new Drainer(context, this.applier, turns, targetImages);
     this.shutdowns = new NodeShutdowns(context);
     this.periodic = new PeriodicDispatcher(context);
     this.garbageCollector = new GarbageCollector(context, options.garbage, options.history);
@@ -115,6 +117,7 @@ export class LeaderLoops {
       new ClusterNetworkLoop(context),
       this.deploymentWatcher,
       new ReleaseWatcher(context, this.heartbeats),
+      targetImages,
       this.drainer,
       new RestartCoordinator(context, turns),
       this.periodic,

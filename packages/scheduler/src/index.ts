@@ -25,7 +25,7 @@ export {
   ownReschedulePolicy,
   rescheduleDecision,
 } from "./reconciliation/reschedule.js";
-export { planRebalance, reasonToStay, REBALANCE_MOVES_MAX } from "./rebalance.js";
+export { canRunOn, planRebalance, reasonToStay, REBALANCE_MOVES_MAX } from "./rebalance.js";
 export { overlapping, succeeds } from "./reconciliation/start-first.js";
 export { schedule } from "./schedule.js";
 export { type Demand, groupDemand } from "./nodes/resources.js";

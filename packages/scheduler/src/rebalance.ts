@@ -15,6 +15,7 @@ import {
 
 import { SchedulerCache } from "./context.js";
 import { GroupFeasibility } from "./nodes/feasibility.js";
+import { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";
 import { heldResources } from "./nodes/resources.js";
 import { UsageMap } from "./nodes/usage.js";
 import { VolumeUsage } from "./nodes/volumes.js";
@@ -83,6 +84,11 @@ export function* planRebalance(
 export function reasonToStay(job: Job, group: TaskGroup): string | undefined {
   return job.Type === JobType.service ? storageOnNode(group) : "only services are moved";
 }
+
+/** Whether the node is one of those that the allocation's job may use, whatever room it has. */
+export const canRunOn = (view: ReadView, alloc: Allocation, group: TaskGroup, node: Node): boolean =>
+  inPoolAndDatacenters(node, alloc.Job, poolsClosedTo(view, alloc.Namespace)) &&
+  new GroupFeasibility(view, alloc.Job, group).infeasible(node, nameIndex(alloc)) === null;
 
 function storageOnNode(group: TaskGroup): string | undefined {
   if (Object.values(group.Volumes ?? {}).some(({ ReadOnly }) => !ReadOnly)) return "it writes to a volume of its node";

@@ -18,7 +18,10 @@ export function encryptItems(
 }
 
 /** Decrypts a variable's items. Null for a variable without data. @throws `keyUnavailable` */
-export function decryptItems(keyring: Keyring, { Namespace, Path, KeyID, Data }: EncryptedVariable): Items | null {
+export function decryptItems(
+  keyring: Pick<Keyring, "decrypt">,
+  { Namespace, Path, KeyID, Data }: EncryptedVariable,
+): Items | null {
   if (Data === "") return null;
   return JSON.parse(keyring.decrypt(KeyID, Data, variableContext(Namespace, Path))) as Items;
 }

@@ -4,6 +4,8 @@ import { type Allocation, type DesiredTransition, type Evaluation, terminalStatu
 
 import { jobEvaluation } from "../evaluations/job-evaluation.js";
 
+const FAILURES_SHOWN_MAX = 10;
+
 /** Marks allocations for migration, with one evaluation for each of their jobs. `detailsOf` changes the mark. */
 export async function moveAllocations(
   context: Pick<ServerContext, "clock" | "random" | "propose">,
@@ -32,7 +34,7 @@ export const withoutDelay = ({ DesiredTransition: marks }: Allocation): Partial<
 /** Takes back a move whose replacement has not been placed. A mark cannot be set to null again. */
 export const NO_MOVE: Partial<DesiredTransition> = { Migrate: false, StartFirst: false, MoveTo: "" };
 
-/** Sentences about the allocations that keep running although they are to move. */
+/** Sentences about the allocations that keep running although they are, or were, to move. */
 export function describeMoves(allocs: readonly Allocation[]): string[] {
   const live = allocs.filter((alloc) => !terminalStatus(alloc));
   const overlapping = live.filter(({ DesiredTransition: marks }) => marks?.StartFirst).map(({ Name }) => Name);
@@ -42,5 +44,9 @@ export function describeMoves(allocs: readonly Allocation[]): string[] {
       ? []
       : [`start_first: ${overlapping.join(", ")} will stop when a replacement is healthy`]),
     ...(planned === 0 ? [] : [`a rebalance has ${planned} more to move`]),
+    ...live
+      .filter(({ DesiredTransition: marks }) => marks?.MoveFailure && !marks.Migrate)
+      .slice(0, FAILURES_SHOWN_MAX)
+      .map(({ Name, DesiredTransition: marks }) => `the last rebalance of ${Name} has failed: ${marks?.MoveFailure}`),
   ];
 }

@@ -1,6 +1,5 @@
 // Has the new node pull the images of the volumes' users, so that no data goes to a node on which they cannot start.
 import { obstacleToMove, type VolumeMove } from "@steppe/scheduler";
-import { registryLoginOf } from "@steppe/server-context";
 import {
   type DynamicHostVolume,
   findGroup,
@@ -11,6 +10,7 @@ import {
   type Task,
 } from "@steppe/structs";
 
+import { IMAGE_PULL_PATH, imagePullOf } from "../allocations/image-pulls.js";
 import { errors } from "./errors.js";
 import { requestOfNode } from "./node-work.js";
 import { sourcesOf, type StepResult, volumeOf } from "./operation.js";
@@ -91,16 +91,14 @@ async function* missingImages(
   limitMs: number,
 ): AsyncGenerator<MissingImage> {
   const { context, row } = run;
-  const { Namespace } = row;
-  for (const { Driver, Config } of new Set(tasks)) {
-    const { image, image_digests: Digests = [], auth, load } = Config ?? {};
-    if (Driver !== "docker" || typeof image !== "string" || image.includes("${") || auth || load) continue;
+  for (const task of new Set(tasks)) {
+    const wanted = imagePullOf(context, row.Namespace, task);
+    if (!wanted) continue;
+    const image = wanted.Image;
     run.report(`Pulling ${image}`);
-    const Login = registryLoginOf(context, Namespace, image);
-    const NamespaceIndex = context.state.get("namespaces", Namespace)?.CreateIndex;
-    const body = { Image: image, Digests, Login, Namespace, NamespaceIndex, Attempt: row.Operation.ID };
+    const body = { ...wanted, Attempt: row.Operation.ID };
     const request = (): Promise<Partial<NodeImage>> =>
-      requestOfNode(context, nodeID, { url: "/v1/client/image-pull", body }, run);
+      requestOfNode(context, nodeID, { url: IMAGE_PULL_PATH, body }, run);
     const pull = await pollUntil(run, limitMs, request, ({ Status }) => Status !== "pulling");
     if (pull.Status === "failed") yield { image, reason: pull.Error ?? "" };
     else if (pull.Status === "pulling") yield { image, reason: undefined };

@@ -1,3 +1,4 @@
+import { requiredLogVersion } from "@steppe/peers";
 import { MonotonicDeadline, NS_PER_MS, parseTimestampMs } from "@steppe/shared";
 import {
   allowsRescheduling,
@@ -16,6 +17,7 @@ import {
   findGroup,
   isIngressAllocation,
   JobType,
+  MOVE_FAILURE_LOG_VERSION,
   nameIndex,
   type Node,
   nodeReady,
@@ -23,6 +25,7 @@ import {
   terminalStatus,
 } from "@steppe/structs";
 import { moveAllocations, NO_MOVE, withoutDelay } from "../allocations/move-allocations.js";
+import type { TargetImages } from "../allocations/target-images.js";
 import { PluginDrainOrder } from "../csi/drain-order.js";
 import type { DisruptionTurns } from "../evaluations/disruption-turns.js";
 import { hasDueEvaluation } from "../evaluations/due-evaluation.js";
@@ -50,7 +53,8 @@ interface Round {
  * allocations are left to finish; system allocations stop next, and CSI plugins in use last. At the deadline, the
  * remaining services migrate and batch work stops. The drain is complete when the node is empty.
  *
- * The moves of a rebalance share that pace. With `start_first`, an allocation stops when its replacement is healthy.
+ * The moves of a rebalance share that pace, and each waits until its target has the images. With `start_first`, an
+ * allocation stops when its replacement is healthy.
  * A move that has lost its reason or its target is dropped, unless it has a replacement that may yet serve.
  *
  * Its only key is `TICK`: a job can span several draining nodes, and two runs must never decide on it at once.
@@ -61,13 +65,20 @@ export class Drainer implements Reconciler {
   readonly #context: LeaderContext;
   readonly #applier: Pick<PlanApplier, "isPlacingOn">;
   readonly #turns: DisruptionTurns;
+  readonly #images: TargetImages;
   /** The deadline of each draining node. */
   readonly #draining = new Map<string, MonotonicDeadline>();
   /** The allocations that a rebalance moves, or that wait for their replacements. */
   readonly #marked = new Set<string>();
   readonly #pluginOrders = new Map<string, PluginDrainOrder>();
 
-  constructor(context: LeaderContext, applier: Pick<PlanApplier, "isPlacingOn">, turns: DisruptionTurns) {
+  constructor(
+    context: LeaderContext,
+    applier: Pick<PlanApplier, "isPlacingOn">,
+    turns: DisruptionTurns,
+    images: TargetImages,
+  ) {
+    this.#images = images;
     this.#turns = turns;
     this.#context = context;
     this.#applier = applier;
@@ -138,15 +149,8 @@ export class Drainer implements Reconciler {
 
   /** Starts the next move of a rebalance, releases an allocation that need not wait any longer, or drops its move. */
   #advanceMarked(alloc: Allocation, round: Round): void {
-    const { state } = this.#context;
-    const { Migrate, StartFirst, MoveTo } = alloc.DesiredTransition ?? {};
-    if (!Migrate) {
-      const target = state.get("nodes", MoveTo ?? "");
-      if (!target || !nodeReady(target)) round.marks.set(alloc, NO_MOVE);
-      // Unlike a drain, a rebalance has no reason to hurry with a copy that is down.
-      else if (!this.#budgetOf(alloc, round).isDown(alloc)) this.#chooseWithinMaxParallel([alloc], round);
-      return;
-    }
+    const { Migrate, StartFirst } = alloc.DesiredTransition ?? {};
+    if (!Migrate) return this.#advancePlanned(alloc, round);
     const copies = this.#copiesOf(alloc, round);
     const leaving = copies.find(({ ID }) => ID === alloc.ID) ?? alloc;
     const successors = copies.filter((other) => succeeds(other, leaving) && !terminalStatus(other));
@@ -154,6 +158,27 @@ export class Drainer implements Reconciler {
     if (isReplaced || this.#isOverdue(alloc)) round.marks.set(alloc, withoutDelay(alloc));
     else if (successors.length === 0 ? this.#leadsNowhere(alloc) : this.#isBetterHere(alloc, successors))
       round.marks.set(alloc, NO_MOVE);
+  }
+
+  #advancePlanned(alloc: Allocation, round: Round): void {
+    const { state } = this.#context;
+    const target = state.get("nodes", alloc.DesiredTransition?.MoveTo ?? "");
+    if (!target || !nodeReady(target)) return void round.marks.set(alloc, NO_MOVE);
+    const readiness = this.#images.readinessOf(alloc, target);
+    if (readiness === "pulling") return;
+    if (readiness !== "ready") round.marks.set(alloc, this.#giveUp(alloc, readiness.failure));
+    // Unlike a drain, a rebalance has no reason to hurry with a copy that is down.
+    else if (!this.#budgetOf(alloc, round).isDown(alloc)) this.#chooseWithinMaxParallel([alloc], round);
+  }
+
+  #giveUp({ ID, DesiredTransition: marks }: Allocation, MoveFailure: string): Partial<DesiredTransition> {
+    const { state, logger } = this.#context;
+    logger.warn("a rebalance leaves an allocation where it is", {
+      alloc: ID,
+      node: marks?.MoveTo,
+      reason: MoveFailure,
+    });
+    return requiredLogVersion(state) >= MOVE_FAILURE_LOG_VERSION ? { ...NO_MOVE, MoveFailure } : NO_MOVE;
   }
 
   /** A move that no drain needs gives way to a copy that serves. The scheduler then stops the replacement. */

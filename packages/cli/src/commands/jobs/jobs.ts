@@ -376,10 +376,6 @@ export const jobCommands: readonly Command[] = [
       ...VERBOSE,
     },
     waits: true,
-    run: async (invocation) =>
-      (await import("../../handlers/jobs/job-rebalance.js")).rebalance(
-        invocation,
-        (await import("../../handlers/compose/moves.js")).withImagesAtTarget,
-      ),
+    run: async (invocation) => (await import("../../handlers/jobs/job-rebalance.js")).rebalance(invocation),
   },
 ];

@@ -12,14 +12,7 @@ import {
   type PullPolicy,
 } from "@steppe/compose";
 import { StatusError } from "@steppe/shared";
-import {
-  type ImageReport,
-  isStoredImage,
-  type Job,
-  type NodeImage,
-  REVISION_META,
-  type TaskGroup,
-} from "@steppe/structs";
+import { type ImageReport, isStoredImage, type Job, type NodeImage, REVISION_META } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
 import { nowText } from "../../formatting.js";
@@ -106,31 +99,6 @@ export async function pullChosenImages(
       for (const { NodeName, Error: reason } of failures)
         invocation.note(`Warning: ${task}: node ${NodeName} cannot run it, so it runs on another: ${reason}`);
     }
-}
-
-/** Has these nodes fetch the group's images. Returns the failures, with their advice, by the node's ID. */
-export async function pullImagesOn(
-  invocation: Invocation,
-  job: Job,
-  group: TaskGroup,
-  nodeIDs: readonly string[],
-): Promise<Map<string, string>> {
-  const Constraints = [{ LTarget: "${node.unique.id}", Operand: "set_contains_any", RTarget: nodeIDs.join() }];
-  const target = {
-    policy: "missing",
-    jobID: job.ID,
-    namespace: job.Namespace,
-    group: { ...group, Constraints },
-  } as const;
-  const failures = new Map<string, string>();
-  for (const [task, { name, digests }] of knownImagesOf([{ TaskGroups: [group] }]))
-    for (const { NodeID, NodeName, Status, Error: reason } of (await askNodes(
-      invocation,
-      { ...target, task, name },
-      digests,
-    )) ?? [])
-      if (Status === "failed") failures.set(NodeID, `on node ${NodeName}: ${reason}${MEND_NODE}`);
-  return failures;
 }
 
 const tasksOf = (jobs: readonly (Job | ProjectJob["job"])[]): NonNullable<NamedGroup["Tasks"]> =>
@@ -286,21 +254,21 @@ function askUntilOneResponds(
 /** Waits until no node pulls any more. Undefined if the servers are too old for the request. */
 async function askNodes(
   invocation: Invocation,
-  use: Pick<Use, "task" | "name" | "policy" | "jobID" | "group"> & Partial<Use> & { readonly namespace?: string },
+  use: Pick<Use, "task" | "name" | "policy" | "jobID" | "group"> & Partial<Use>,
   digests: readonly string[],
 ): Promise<readonly NodeImage[] | undefined> {
-  const { task, name, policy, jobID, namespace, group, signal } = use;
+  const { task, name, policy, jobID, group, signal } = use;
   // No other node's outcome can save such a release.
   const needsAll = isStoredImage(name) && (use.isRunning === true || use.isSchedule) && use.isChanged;
   const Constraints = (group.Constraints ?? []).filter(({ RTarget }) => RTarget !== NO_NODE);
   const pull = { Image: name, Digests: [...digests], Policy: policy, Attempt: randomUUID() };
   const body = { ...pull, JobID: jobID, TaskGroup: group.Name, Constraints };
   for (let isShown = false; ; isShown = true) {
-    const response = await readThroughOutage(invocation, () =>
-      invocation.api.request("pullImage", { body, ...(namespace && { query: { namespace } }) }),
-    ).catch((error: unknown) => {
-      if (!(error instanceof StatusError) || error.statusCode !== 404) throw error;
-    });
+    const response = await readThroughOutage(invocation, () => invocation.api.request("pullImage", { body })).catch(
+      (error: unknown) => {
+        if (!(error instanceof StatusError) || error.statusCode !== 404) throw error;
+      },
+    );
     signal?.throwIfAborted();
     if (!response) return undefined;
     const failure = response.Nodes.find(({ Status }) => Status === "failed");

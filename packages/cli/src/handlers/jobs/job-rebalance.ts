@@ -11,13 +11,9 @@ import { judgeUnreachable } from "../../waiting/unreachable.js";
 import { commandFor, DONE, EXIT, failed, report, type Verdict, worseCode } from "../../waiting/verdict.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
 
-export type Move = ResponseOf<"planRebalance">["Moves"][number];
+type Move = ResponseOf<"planRebalance">["Moves"][number];
 
-/** `prepare` returns those of the confirmed moves that can begin. */
-export async function rebalance(
-  invocation: Invocation,
-  prepare: (invocation: Invocation, moves: readonly Move[]) => Promise<Move[]>,
-): Promise<number> {
+export async function rebalance(invocation: Invocation): Promise<number> {
   const { api, out, flags, verbose } = invocation;
   const [job, pool] = [invocation.args[0], flags.text("node-pool")];
   if ((job === undefined) === (pool === undefined)) throw errors.invalid({ reason: "give either a job or -node-pool" });
@@ -40,11 +36,10 @@ export async function rebalance(
   out.line();
   if (plan.Incomplete) out.line("The plan has reached its limit: run the command again after these moves");
   if (flags.switch("dry-run") || !(await isConfirmed(invocation, plan.Moves.length))) return 0;
-  const Moves = await prepare(invocation, plan.Moves);
-  let worst: number = Moves.length < plan.Moves.length ? EXIT.failed : EXIT.done;
-  if (Moves.length === 0) return worst;
+  const { Moves } = plan;
   await api.request("rebalance", { body: { Moves } });
   out.line(`The servers move ${Moves.length} allocation(s), at the pace of each group's migrate block`);
+  let worst: number = EXIT.done;
   for (const move of flags.switch("detach") ? [] : Moves)
     worst = worseCode(worst, await report(invocation, await awaitMove(invocation, move)));
   return worst;
@@ -58,7 +53,8 @@ async function isConfirmed({ flags, out }: Invocation, count: number): Promise<b
   return false;
 }
 
-async function awaitMove(invocation: Invocation, { AllocID: id, Name, FromNodeName }: Move): Promise<Verdict> {
+async function awaitMove(invocation: Invocation, move: Move): Promise<Verdict> {
+  const { AllocID: id, Name, FromNodeName, NodeName } = move;
   const alloc = await wait(invocation, async (state) => {
     const one = await state.watch("getAllocation", { id });
     const { MoveTo, Migrate } = one.DesiredTransition ?? {};
@@ -74,6 +70,12 @@ async function awaitMove(invocation: Invocation, { AllocID: id, Name, FromNodeNa
   }
   const unreachable = judgeUnreachable([alloc]);
   if (unreachable) return unreachable;
+  const { MoveFailure } = alloc.DesiredTransition ?? {};
+  if (MoveFailure)
+    return failed(
+      `${Name} stays on ${FromNodeName} and does not move to ${NodeName}, because ${MoveFailure}`,
+      `Mend that node, or make it ineligible, and run ${commandFor("rebalance", job)}`,
+    );
   return failed(
     `${Name} stays on ${FromNodeName}: its move was cancelled, or its target does not take it`,
     `For a new plan, run ${commandFor("rebalance", job)}`,

@@ -17,7 +17,7 @@ import { errors } from "../../errors.js";
 import { requireNamespace } from "../authorization.js";
 import type { Handlers } from "../nomad-context.js";
 
-/** Moves allocations to better nodes. The leader carries the moves out like those of a drain. */
+/** Moves allocations to better nodes. The leader has those pull the images, and then proceeds as in a drain. */
 export const rebalanceHandlers = {
   planRebalance: async ({ state, clock, random }, request) => {
     const view = state.snapshotView();
@@ -41,7 +41,7 @@ export const rebalanceHandlers = {
       const isOutdated = NodeID !== "" && (NodeID === alloc.NodeID || !state.get("nodes", NodeID));
       if (isOutdated || terminalStatus(alloc) || alloc.DesiredTransition?.Migrate)
         throw errors.rebalanceOutdated({ name: alloc.Name });
-      return [AllocID, { MoveTo: NodeID }] as const;
+      return [AllocID, { MoveTo: NodeID, ...(alloc.DesiredTransition?.MoveFailure && { MoveFailure: "" }) }] as const;
     });
     const { index } = await propose("allocDesiredTransition", { allocs: Object.fromEntries(marks), evaluations: [] });
     return { index };

@@ -20,6 +20,8 @@ import { AllocatedResourcesSchema, ResourcesSchema } from "../resources.js";
 import { AllocMetricSchema } from "./alloc-metric.js";
 import { TaskStateSchema } from "./task-state.js";
 
+export const MOVE_FAILURE_LOG_VERSION = 9;
+
 /** Transitions that the servers request for an allocation, beyond its desired status. Null means not requested. */
 export const DesiredTransitionSchema = struct("DesiredTransition", {
   Migrate: ptr(bool()),
@@ -31,6 +33,8 @@ export const DesiredTransitionSchema = struct("DesiredTransition", {
   StartFirst: extension(bool()),
   /** The node to which a rebalance moves the allocation. */
   MoveTo: extension(str()),
+  /** Why the leader has dropped the last move of a rebalance, if its target could not get the images. */
+  MoveFailure: extension(str()),
   /** The newest `RollingRestart.Request` of its tasks that the leader has granted. */
   RestartGranted: extension(int()),
 });

@@ -1,0 +1,147 @@
+import { canRunOn } from "@steppe/scheduler";
+import { callNode, type ServerContext } from "@steppe/server-context";
+import { pause } from "@steppe/shared";
+import type { Change } from "@steppe/state";
+import {
+  type Allocation,
+  findGroup,
+  hasNodeFeature,
+  type ImagePull,
+  type Node,
+  type NodeImage,
+  terminalStatus,
+} from "@steppe/structs";
+
+import type { LeaderContext } from "../loops/leader-context.js";
+import type { LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
+import { IMAGE_PULL_PATH, imagePullOf, type LoginSource, resolveOn, usesDocker } from "./image-pulls.js";
+
+/** How many nodes pull at once. Each pulls one image at a time. */
+const NODES_MAX = 8;
+/** A node responds after a few seconds, also while it pulls. */
+const CALL_TIMEOUT_MS = 15_000;
+const POLL_MS = 500;
+/** Long enough for a restart of the node's agent. */
+const SILENCE_MS_MAX = 60_000;
+const PULL_MS_MAX = 30 * 60_000;
+const FAILURE_LENGTH_MAX = 500;
+
+export type PullContext = LeaderContext & LoginSource & Pick<ServerContext, "nodeAgents">;
+
+/** Whether a planned move can begin. */
+export type Readiness = "ready" | "pulling" | { readonly failure: string };
+
+interface Move {
+  readonly nodeID: string;
+  readiness: Readiness;
+}
+
+/**
+ * Has the target of a planned move pull the images, while the allocation still runs. A key is the ID of a target.
+ *
+ * A pull in the request that plans the moves was rejected, because it can outlast any HTTP timeout. The outcomes are
+ * only in memory: the next leader asks again, and a node that has an image confirms that at once.
+ */
+export class TargetImages implements Reconciler {
+  readonly name = "target-images";
+  readonly pace: Pace = { concurrency: NODES_MAX };
+  readonly #context: PullContext;
+  /** By the ID of the allocation. */
+  readonly #moves = new Map<string, Move>();
+  #queue: LoopQueue | undefined;
+
+  constructor(context: PullContext) {
+    this.#context = context;
+  }
+
+  start(queue: LoopQueue): void {
+    this.#queue = queue;
+  }
+
+  stop(): void {
+    this.#moves.clear();
+  }
+
+  /** Forgets the moves that are over, so that another attempt pulls again. */
+  observe(changes: readonly Change[]): void {
+    if (this.#moves.size === 0) return;
+    for (const change of changes) {
+      if (change.table !== "allocations") continue;
+      const target = change.after && !terminalStatus(change.after) && change.after.DesiredTransition?.MoveTo;
+      if (target !== this.#moves.get(change.key)?.nodeID) this.#moves.delete(change.key);
+    }
+  }
+
+  /** The first call for a move begins its pulls. The caller polls. */
+  readinessOf(alloc: Allocation, target: Node): Readiness {
+    const known = this.#moves.get(alloc.ID);
+    if (known) return known.readiness;
+    // A node of 0.2.0 cannot pull ahead.
+    if (!findGroup(alloc.Job, alloc.TaskGroup)?.Tasks.some(usesDocker) || !hasNodeFeature(target, "like_compose"))
+      return "ready";
+    this.#moves.set(alloc.ID, { nodeID: target.ID, readiness: "pulling" });
+    this.#queue?.enqueue(target.ID);
+    return "pulling";
+  }
+
+  async reconcile([nodeID = ""]: readonly string[], { signal }: LoopRun): Promise<void> {
+    const moves = [...this.#moves].filter(([, move]) => move.nodeID === nodeID && move.readiness === "pulling");
+    const Attempt = this.#context.random.uuid();
+    const isWanted = (): boolean => !signal.aborted && moves.some(([id, move]) => this.#moves.get(id) === move);
+    /** By request, so that the copies of a group share one pull. */
+    const failures = new Map<string, string | undefined>();
+    const pullOnce = async (pull: Omit<ImagePull, "Attempt">): Promise<string | undefined> => {
+      const key = JSON.stringify(pull);
+      if (!failures.has(key)) failures.set(key, await this.#pull(nodeID, { ...pull, Attempt }, isWanted, signal));
+      return failures.get(key);
+    };
+    for (const [id, move] of moves)
+      if (this.#moves.get(id) === move) move.readiness = await this.#prepare(id, nodeID, pullOnce);
+  }
+
+  async #prepare(
+    allocID: string,
+    nodeID: string,
+    pullOnce: (pull: Omit<ImagePull, "Attempt">) => Promise<string | undefined>,
+  ): Promise<Readiness> {
+    const { state } = this.#context;
+    const [alloc, node] = [state.get("allocations", allocID), state.get("nodes", nodeID)];
+    const group = alloc && findGroup(alloc.Job, alloc.TaskGroup);
+    // The caller of a rebalance chooses the target, and a pull sends it the namespace's login.
+    if (!alloc || !node || !group || !canRunOn(state, alloc, group, node))
+      return { failure: "the new node does not suit its group" };
+    for (const task of group.Tasks) {
+      const resolve = (text: string): string => resolveOn(node, { job: alloc.Job, group, task }, text);
+      const pull = imagePullOf(this.#context, alloc.Namespace, task, resolve);
+      const reason = pull && (await pullOnce(pull));
+      if (pull && reason !== undefined)
+        return { failure: `the new node cannot get ${pull.Image}: ${reason}`.slice(0, FAILURE_LENGTH_MAX) };
+    }
+    return "ready";
+  }
+
+  /** Repeats the request until the pull has ended. Returns why the node lacks the image, if it does. */
+  async #pull(
+    nodeID: string,
+    body: ImagePull,
+    isWanted: () => boolean,
+    signal: AbortSignal,
+  ): Promise<string | undefined> {
+    const { state, clock } = this.#context;
+    const beganMs = clock.monotonicMs();
+    let heardMs = beganMs;
+    for (; isWanted(); await pause(clock, POLL_MS, signal)) {
+      const node = state.get("nodes", nodeID);
+      const call = { url: IMAGE_PULL_PATH, body, timeoutMs: CALL_TIMEOUT_MS, signal };
+      const response = node && (await callNode(this.#context, node, call).catch(() => undefined));
+      if (response?.status === 200) {
+        const { Status, Error: reason = "" } = JSON.parse(response.text) as Partial<NodeImage>;
+        if (Status !== "pulling") return Status === "present" ? undefined : reason;
+        heardMs = clock.monotonicMs();
+      }
+      if (clock.monotonicMs() - heardMs >= SILENCE_MS_MAX) return "its agent does not respond";
+      if (clock.monotonicMs() - beganMs >= PULL_MS_MAX) return "the pull takes too long";
+    }
+    return "the move was cancelled";
+  }
+}
