@@ -87,6 +87,8 @@ const CORRECTIONS = {
   },
   /** A Compose release that its command gives up after the deployment's success still fails that deployment. */
   failAfterSuccess: { since: 9, commands: ["deploymentStatusUpdate"] },
+  /** A new count does not become stable with a group that never was, and that its deployment has left out. */
+  keepUnstable: { since: 9, commands: ["planApply", "deploymentStatusUpdate"] },
 } as const satisfies Record<string, CorrectionRow>;
 
 export type Correction = keyof typeof CORRECTIONS;

@@ -10,6 +10,7 @@ import {
 } from "@steppe/structs";
 import { errors } from "../errors.js";
 import { canFailAfterSuccess } from "../rules/deployments/late-failure.js";
+import { hasUntriedGroup } from "../rules/deployments/untried-groups.js";
 import { domainConflict } from "../rules/https.js";
 import type { LeaderDecision } from "../rules/retention.js";
 import { type Allocation, type Deployment, type Evaluation, type Job, jobKey } from "../schema/rows.js";
@@ -27,7 +28,7 @@ function activeDeployment(txn: Txn, id: string): Deployment {
   return deployment;
 }
 
-/** Sets a deployment's status. Success marks its job version as stable. Unknown deployments are ignored. */
+/** Sets a deployment's status. Success normally marks its job version as stable. Unknown deployments are ignored. */
 export function updateDeploymentStatus(txn: Txn, update: DeploymentStatusUpdate, nowNs?: number): void {
   const deployment = txn.get("deployments", update.DeploymentID);
   if (!deployment) return;
@@ -40,9 +41,9 @@ export function updateDeploymentStatus(txn: Txn, update: DeploymentStatusUpdate,
     StatusDescription: update.StatusDescription,
     ModifyTime: nowNs ?? deployment.ModifyTime,
   });
-  if (update.Status === DeploymentStatus.successful) {
-    setStability(txn, deployment.Namespace, deployment.JobID, deployment.JobVersion, true);
-  }
+  if (update.Status !== DeploymentStatus.successful) return;
+  if (txn.uses("keepUnstable") && hasUntriedGroup(txn, deployment)) return;
+  setStability(txn, deployment.Namespace, deployment.JobID, deployment.JobVersion, true);
 }
 
 function withDeadlines(groups: Deployment["TaskGroups"], nowNs: number): Deployment["TaskGroups"] {

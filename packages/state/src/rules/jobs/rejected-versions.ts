@@ -102,7 +102,7 @@ function exceptionsTo(earlier: Job, versions: ReadonlyMap<TaskGroup, Job>): stri
 }
 
 /** Whether both versions have the group with the same settings, including those of the job as a whole. */
-function runsAlike(a: Job, b: Job, name: string, ignored: Partial<TaskGroup> = {}): boolean {
+export function runsAlike(a: Job, b: Job, name: string, ignored: Partial<TaskGroup> = {}): boolean {
   const partOf = (job: Job): Job => {
     const TaskGroups = job.TaskGroups.filter(({ Name }) => Name === name).map((group) => ({
       ...group,
