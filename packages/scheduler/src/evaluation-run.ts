@@ -24,6 +24,7 @@ import { copiesOf, newGroupNames } from "./reconciliation/renamed-copies.js";
 import { awaitedQueue } from "./reconciliation/launch-queue.js";
 import { blockedEvaluation, blockedFields, type BlockedInfo, preemptionEvaluation } from "./evaluation-rows.js";
 import { GroupFeasibility } from "./nodes/feasibility.js";
+import { ImageHistory } from "./placement/image-nodes.js";
 import { JobPlacements } from "./placement/job-placements.js";
 import { type NewAllocation, PlanBuilder } from "./plans/plan-builder.js";
 import { type PlacementSettings, placementSettings } from "./placement/placement-settings.js";
@@ -65,6 +66,7 @@ export class EvaluationRun {
   readonly #awaitedJobs = new Map<string, readonly AwaitedJob[]>();
   #keptVersions: ReadonlyMap<string, Job> | undefined;
   readonly #feasibility = new Map<string, GroupFeasibility>();
+  readonly #imageHistory: ImageHistory;
   readonly #placers = new Map<string, GroupPlacer>();
   /** The remaining quota of the namespace, if it has one. */
   readonly #budget: QuotaBudget | undefined;
@@ -96,6 +98,7 @@ export class EvaluationRun {
     const newNames = newGroupNames(this.allocs);
     for (const oldName of newNames.keys()) this.queued[oldName] = 0;
     this.placements = new JobPlacements(view, newNames);
+    this.#imageHistory = new ImageHistory(view, evaluation.Namespace, evaluation.JobID);
     this.regrouping = this.activeJob && findRegrouping(view, this.activeJob, this.allocs);
   }
 
@@ -139,7 +142,7 @@ export class EvaluationRun {
       const { view, usage, volumes, placements, settings } = this;
       const nodeSet = must(this.#nodeSets.get(job.Version), "Nodes are loaded before anything is placed.");
       const scope = { view, job, nodeSet, usage, volumes, placements, random: this.context.random, ...settings };
-      placer = new GroupPlacer(scope, group, this.feasibility(job, group));
+      placer = new GroupPlacer({ ...scope, imageHistory: this.#imageHistory }, group, this.feasibility(job, group));
       this.#placers.set(key, placer);
     }
     return placer;

@@ -19,7 +19,7 @@ import { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";
 import { heldResources } from "./nodes/resources.js";
 import { UsageMap } from "./nodes/usage.js";
 import { VolumeUsage } from "./nodes/volumes.js";
-import { IMAGE_WEIGHT } from "./placement/image-nodes.js";
+import { IMAGE_WEIGHT, ImageHistory } from "./placement/image-nodes.js";
 import { JobPlacements } from "./placement/job-placements.js";
 import { placementSettings } from "./placement/placement-settings.js";
 import { type Assessment, GroupPlacer, type PlacementScope } from "./placement/placer.js";
@@ -65,7 +65,19 @@ export function* planRebalance(
     const volumes = new VolumeUsage(view, job, (alloc) => usage.stops(alloc));
     const settings = placementSettings(view, job, view.get("schedulerConfig", SCHEDULER_CONFIG_KEY));
     const nodeSet = yield* cache.nodeSets.load(view, job, random);
-    const scope = { view, job, nodeSet, usage, volumes, placements, random, ...settings, preempts: false };
+    const imageHistory = new ImageHistory(view, job.Namespace, job.ID);
+    const scope = {
+      view,
+      job,
+      nodeSet,
+      usage,
+      volumes,
+      placements,
+      imageHistory,
+      random,
+      ...settings,
+      preempts: false,
+    };
     for (const group of job.TaskGroups) {
       const own = allocs.filter(({ ID, TaskGroup }) => TaskGroup === group.Name && (stuck?.has(ID) ?? true));
       const Reason = stuck ? storageOnNode(group) : reasonToSkip(view, job, group, own);

@@ -1,5 +1,5 @@
 // Where the copies of a job go whose image only some nodes have.
-import { expect, test } from "@jest/globals";
+import { expect, jest, test } from "@jest/globals";
 import { runToCompletion } from "@steppe/shared";
 import type { Allocation } from "@steppe/structs";
 
@@ -76,6 +76,30 @@ test.each([
   const view = cluster.store.snapshotView();
   const { Moves } = runToCompletion(planRebalance(view, view.scan("jobs"), cluster.random));
   expect(Moves.map(({ NodeID }) => NodeID)).toContain(third);
+});
+
+test("the groups of a job share one look at the images of its allocations", () => {
+  const cluster = new Cluster();
+  const release = (image: string) => {
+    const [group] = makeJob({ count: 5, cpu: 10, group: { Update: { MaxParallel: 0 } } }).TaskGroups;
+    const Tasks = [{ ...group.Tasks[0], Config: { command: "/bin/true", image } }];
+    const TaskGroups = [..."abcdefgh"].map((Name) => ({ ...group, Name, Tasks }));
+    return cluster.register(makeJob({ job: { TaskGroups } }));
+  };
+  for (const image of ["app:1", "app:2"]) {
+    cluster.settle(release(image));
+    for (const alloc of cluster.liveAllocs(cluster.job)) cluster.reportStart(alloc);
+  }
+  const evaluation = release("app:1");
+  const stringify = jest.spyOn(JSON, "stringify");
+  try {
+    expect([...cluster.evaluate(evaluation).plan.placed.values()].flat()).toHaveLength(40);
+    const images = stringify.mock.calls.filter(([value]) => /^app:/.test(value?.[0]));
+    // At most once for each task of the three versions.
+    expect(images.length).toBeLessThanOrEqual(3 * 8);
+  } finally {
+    stringify.mockRestore();
+  }
 });
 
 test("an image that no node has is tried on each node once, and then again", () => {

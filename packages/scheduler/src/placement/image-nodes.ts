@@ -1,8 +1,8 @@
+import { appendTo } from "@steppe/shared";
 import { jobKey, presentNamesIn, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   findGroup,
-  isStoredImage,
   type Job,
   lacksImage,
   type Task,
@@ -15,16 +15,67 @@ export const IMAGE_WEIGHT = 1000;
 /** After failures on this many nodes, the image is taken to be in no registry. */
 const FAILED_NODES_MAX = 10;
 
+/** By node and image: whether the newest allocation that has tried to get the image has got it. */
+type Outcomes = ReadonlyMap<string, ReadonlyMap<string, boolean>>;
+
+/** Cached, because all allocations of a version share its tasks. */
+const imagesByTask = new WeakMap<Task, string>();
+
 /** Compose fixes an image by its digests, because the tag can move. Undefined for a task without an image. */
-function imageOf({ Config }: Task): string | undefined {
-  const { image, image_digests: digests } = Config ?? {};
-  return typeof image === "string" ? JSON.stringify([image, digests]) : undefined;
+function imageOf(task: Task): string | undefined {
+  const { image, image_digests: digests } = task.Config ?? {};
+  if (typeof image !== "string") return undefined;
+  if (!imagesByTask.has(task)) imagesByTask.set(task, JSON.stringify([image, digests]));
+  return imagesByTask.get(task);
 }
 
 const imagesOf = (group: TaskGroup | undefined): string[] => (group?.Tasks ?? []).flatMap((one) => imageOf(one) ?? []);
 
 export const hasSameImages = (alloc: Allocation, group: TaskGroup | undefined): boolean =>
   imagesOf(findGroup(alloc.Job, alloc.TaskGroup)).join() === imagesOf(group).join();
+
+/** What the allocations of one job show about images. Its groups share it, and each part is computed on first use. */
+export class ImageHistory {
+  readonly #view: ReadView;
+  readonly #key: string;
+  #allocs: readonly Allocation[] | undefined;
+  #hasFailure: boolean | undefined;
+  #outcomes: Outcomes | undefined;
+  /** By version of the job, and by that version's name of the group. */
+  readonly #copies = new Map<Job, ReadonlyMap<string, readonly Allocation[]>>();
+
+  constructor(view: ReadView, namespace: string, jobID: string) {
+    this.#view = view;
+    this.#key = jobKey(namespace, jobID);
+  }
+
+  get #all(): readonly Allocation[] {
+    return (this.#allocs ??= this.#view.byIndex("allocations", "byJob", this.#key));
+  }
+
+  /** Whether any task has failed to get its image. */
+  get hasFailure(): boolean {
+    return (this.#hasFailure ??= this.#all.some(({ TaskStates }) => Object.values(TaskStates ?? {}).some(lacksImage)));
+  }
+
+  get outcomes(): Outcomes {
+    return (this.#outcomes ??= lastOutcomes(this.#all));
+  }
+
+  /** Includes those that have ended, and those from before a rename. */
+  copiesOf(job: Job, group: TaskGroup): readonly Allocation[] {
+    if (!this.#copies.has(job)) this.#copies.set(job, this.#byGroup(job));
+    return this.#copies.get(job)?.get(group.Name) ?? [];
+  }
+
+  #byGroup(job: Job): Map<string, Allocation[]> {
+    const presentName = presentNamesIn(this.#view, job);
+    const copies = new Map<string, Allocation[]>();
+    for (const alloc of this.#all)
+      if (alloc.Job.CreateIndex === job.CreateIndex) appendTo(copies, presentName(alloc), alloc);
+    return copies;
+  }
+}
 
 /**
  * Which nodes have a group's images, and which have failed to get one, by the job's allocations. A registry can lose an
@@ -39,34 +90,35 @@ export class ImageNodes {
   /** If the job returns to earlier images: by node, how many of the copies that it has run are not back yet. */
   readonly #vacancies = new Map<string, number>();
 
-  constructor({ view, job }: { view: ReadView; job: Job }, group: TaskGroup) {
+  constructor({ job, imageHistory: history }: { job: Job; imageHistory: ImageHistory }, group: TaskGroup) {
     const images = imagesOf(group);
     if (images.length === 0) return;
-    const allocs = view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID));
-    for (const [nodeID, outcomes] of lastOutcomes(allocs)) {
+    if (!job.Stable) this.#countVacancies(job, group, history.copiesOf(job, group));
+    // Only a failure or a return makes one node better than another.
+    if (this.#vacancies.size === 0 && !history.hasFailure) return;
+    for (const [nodeID, outcomes] of history.outcomes) {
       if (images.some((image) => outcomes.get(image) === false)) this.#lacking.add(nodeID);
       else if (images.every((image) => outcomes.has(image))) this.#having.add(nodeID);
     }
-    // Every node gets a stored image from the servers.
-    if (job.Stable || images.every(isStoredImage)) return;
-    const presentName = presentNamesIn(view, job);
-    const own = allocs.filter(
-      (alloc) => presentName(alloc) === group.Name && alloc.Job.CreateIndex === job.CreateIndex,
-    );
-    this.#countVacancies(job, group, own);
   }
 
   /** Only the earlier copies return to their nodes, so that additional ones still spread. */
   #countVacancies(job: Job, group: TaskGroup, allocs: readonly Allocation[]): void {
-    const same = new Set(allocs.filter((alloc) => hasSameImages(alloc, group)));
-    const lastOther = allocs
-      .filter((alloc) => !same.has(alloc) && alloc.Job.Version < job.Version)
-      .reduce((last, alloc) => Math.max(last, alloc.Job.Version), -1);
+    // A group has one name in each version, so one allocation speaks for its version.
+    const samples = new Map(allocs.map((alloc) => [alloc.Job.Version, alloc]));
+    const others = [...samples].filter(([, alloc]) => !hasSameImages(alloc, group)).map(([version]) => version);
+    const lastOther = others.filter((version) => version < job.Version).reduce((a, b) => Math.max(a, b), -1);
+    if (lastOther < 0) return;
+    const same = allocs.filter((alloc) => !others.includes(alloc.Job.Version));
     for (const [nodeID, onNode] of Map.groupBy(same, ({ NodeID }) => NodeID)) {
       const earlier = new Set(onNode.filter((alloc) => alloc.Job.Version < lastOther).map(({ Name }) => Name));
       const vacancies = earlier.size - onNode.filter((alloc) => !terminalStatus(alloc)).length;
       if (vacancies > 0) this.#vacancies.set(nodeID, vacancies);
     }
+  }
+
+  get hasPreference(): boolean {
+    return this.#having.size > 0;
   }
 
   /** The IDs of the nodes to try before all others. */
@@ -92,8 +144,7 @@ export class ImageNodes {
   }
 }
 
-/** By node and image: whether the newest allocation that has tried to get the image has got it. */
-function lastOutcomes(allocs: readonly Allocation[]): Map<string, Map<string, boolean>> {
+function lastOutcomes(allocs: readonly Allocation[]): Outcomes {
   const byNode = new Map<string, Map<string, boolean>>();
   for (const alloc of allocs.filter(({ TaskStates }) => TaskStates).sort((a, b) => a.CreateIndex - b.CreateIndex)) {
     const outcomes = byNode.get(alloc.NodeID) ?? new Map<string, boolean>();

@@ -15,7 +15,7 @@ import type { NodeSet } from "../nodes/node-set.js";
 import { type Demand, type Grant, groupDemand } from "../nodes/resources.js";
 import type { UsageMap } from "../nodes/usage.js";
 import type { VolumeContention, VolumeUsage } from "../nodes/volumes.js";
-import { IMAGE_WEIGHT, ImageNodes } from "./image-nodes.js";
+import { IMAGE_WEIGHT, type ImageHistory, ImageNodes } from "./image-nodes.js";
 import type { JobPlacements, PropertyCounter } from "./job-placements.js";
 import { LowDiskRule } from "./low-disk.js";
 import { countRejection, newMetric, type Rejection, type ScoredNode, topScores } from "./metrics.js";
@@ -31,6 +31,7 @@ export interface PlacementScope {
   readonly usage: UsageMap;
   readonly volumes: VolumeUsage;
   readonly placements: JobPlacements;
+  readonly imageHistory: ImageHistory;
   readonly random: Random;
   readonly algorithm: Algorithm;
   /** Whether lower-priority allocations can be preempted when no node has capacity. */
@@ -62,6 +63,15 @@ interface Neighbors {
   readonly placements: JobPlacements;
   readonly spread: SpreadScorer;
 }
+
+/** A node on which the allocation fits. */
+interface Candidate {
+  readonly node: Node;
+  readonly grant: Grant;
+}
+
+/** Undefined among them stands for the end of a time slice. */
+type Candidates = Iterable<Candidate | undefined>;
 
 /** How well a node suits an allocation. Higher is better in each part. */
 export interface Assessment {
@@ -144,20 +154,51 @@ export class GroupPlacer {
     // A node that was rejected for one allocation's volumes or files may suit the next.
     if (this.feasibility.perAllocation || this.lowDisk.heldCopies.size > 0)
       for (const position of [...this.#rejections.keys()]) this.#reactivate(position);
-    const metric = newMetric(nodeSet, job.NodePool);
     const neighbors = peers && { placements: peers, spread: new SpreadScorer(job, this.#group, peers) };
-    const withImages = this.#chooseWithImages(index, penalized, neighbors);
-    if (withImages) return withImages;
+    const score = ({ node, grant }: Candidate) => this.#score(node, grant, penalized.has(node.ID), neighbors);
+    if (this.images.hasPreference) {
+      const choice = yield* this.#chooseAmong((metric) => this.#withImages(index, metric), WIDE_CANDIDATES, score);
+      if (choice) this.images.fillVacancy(choice.node.ID);
+      if (choice) return choice;
+    }
+    const choice = yield* this.#chooseAmong((metric) => this.#inRotation(index, metric), this.#limit, score);
+    return choice ?? (yield* this.#preempt(index)) ?? this.#failure();
+  }
+
+  /** The best of the first `limit` candidates. */
+  *#chooseAmong(
+    find: (metric: AllocMetric) => Candidates,
+    limit: number,
+    scoreOf: (candidate: Candidate) => ScoredNode,
+  ): Generator<void, Choice | undefined> {
+    const metric = newMetric(this.#scope.nodeSet, this.#scope.job.NodePool);
     const scored: ScoredNode[] = [];
-    let best: { node: Node; grant: Grant; score: number } | undefined;
+    let best: Candidate | undefined;
+    let bestRank = -Infinity;
     let counted = 0;
-    let visits = this.#activeCount;
-    for (; visits > 0 && counted < this.#limit; visits--) {
+    for (const candidate of find(metric)) {
+      if (!candidate) {
+        yield;
+        continue;
+      }
+      const score = scoreOf(candidate);
+      scored.push(score);
+      const rank = score.norm - (this.images.avoids(candidate.node.ID) ? IMAGE_WEIGHT : 0);
+      if (!best || rank > bestRank) [best, bestRank] = [candidate, rank];
+      if ((rank > 0 || scored.length - counted > MAX_SKIPPED) && ++counted >= limit) break;
+    }
+    if (!best) return undefined;
+    metric.ScoreMetaData = topScores(scored);
+    return { node: best.node, grant: best.grant, metric, victims: NO_VICTIMS };
+  }
+
+  /** Visits each node of the rotation at most once, and takes those out that it rejects. */
+  *#inRotation(index: number, metric: AllocMetric): Candidates {
+    for (let visits = this.#activeCount; visits > 0; visits--) {
       if (this.#cursor >= this.#activeCount) this.#cursor = 0;
       const position = this.#active[this.#cursor] as number;
-      const node = nodeSet.nodes[position] as Node;
-      metric.NodesEvaluated++;
-      if (metric.NodesEvaluated % NODES_PER_SLICE === 0) yield;
+      const node = this.#scope.nodeSet.nodes[position] as Node;
+      if (++metric.NodesEvaluated % NODES_PER_SLICE === 0) yield undefined;
       const verdict = this.checkNode(node, index);
       if ("kind" in verdict) {
         countRejection(metric, node, verdict);
@@ -168,38 +209,20 @@ export class GroupPlacer {
         continue;
       }
       this.#cursor++;
-      const score = this.#score(node, verdict.grant, penalized.has(node.ID), neighbors);
-      scored.push(score);
-      const rank = score.norm - (this.images.avoids(node.ID) ? IMAGE_WEIGHT : 0);
-      if (rank > 0 || scored.length - counted > MAX_SKIPPED) counted++;
-      if (!best || rank > best.score) best = { node, grant: verdict.grant, score: rank };
+      yield { node, grant: verdict.grant };
     }
-    if (best) {
-      metric.ScoreMetaData = topScores(scored);
-      return { node: best.node, grant: best.grant, metric, victims: NO_VICTIMS };
-    }
-    return (yield* this.#preempt(index)) ?? this.#failure();
   }
 
-  /** The best of the nodes that are preferred because they have the group's images, if the allocation fits on one. */
-  #chooseWithImages(index: number, penalized: ReadonlySet<string>, neighbors?: Neighbors): Choice | undefined {
-    const { nodeSet, job } = this.#scope;
-    const scored: ScoredNode[] = [];
-    let best: { node: Node; grant: Grant; score: number } | undefined;
+  /** The nodes that are preferred because they have the group's images. */
+  *#withImages(index: number, metric: AllocMetric): Candidates {
+    const { nodes, positions } = this.#scope.nodeSet;
     for (const nodeID of this.images.preferred()) {
-      const node = nodeSet.nodes[nodeSet.positions.get(nodeID) ?? -1];
+      const node = nodes[positions.get(nodeID) ?? -1];
       const verdict = node && this.checkNode(node, index);
       if (!node || !verdict || "kind" in verdict) continue;
-      const score = this.#score(node, verdict.grant, penalized.has(nodeID), neighbors);
-      if (!best || score.norm > best.score) best = { node, grant: verdict.grant, score: score.norm };
-      if (scored.push(score) >= WIDE_CANDIDATES) break;
+      metric.NodesEvaluated++;
+      yield { node, grant: verdict.grant };
     }
-    if (!best) return undefined;
-    this.images.fillVacancy(best.node.ID);
-    const metric = newMetric(nodeSet, job.NodePool);
-    metric.NodesEvaluated = scored.length;
-    metric.ScoreMetaData = topScores(scored);
-    return { node: best.node, grant: best.grant, metric, victims: NO_VICTIMS };
   }
 
   /** Like `choose`, for one given node: a system job's node or a preferred one. */
