@@ -84,6 +84,18 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     before: "AllocClientStatus.running || isExclusiveRun(alloc);",
     after: "AllocClientStatus.running;",
   },
+  {
+    name: "a stop signals the database together with the services that need it",
+    file: "packages/scheduler/src/reconciliation/stop-order.ts",
+    before: "return new Set(held);",
+    after: "return new Set();",
+  },
+  {
+    name: "a service starts before its database after a boot",
+    file: "packages/client/src/hooks/dependencies/hook.ts",
+    before: "task.wasInterrupted && !task.running && needsOthers()",
+    after: "false",
+  },
 ];
 
 export const releaseMutations: readonly Mutation[] = bugs.map((bug) => ({ ...bug, suite: "releases" }));

@@ -28,6 +28,11 @@ export class ReleasePromises {
   /** Set while nodes may find no leader to report a crash to. */
   isLeaderAway = false;
   isRollingBack = false;
+  /** The team has asked for a purge, which deletes the releases. */
+  isPurged = false;
+  /** Checks that hold only during one step of a script. */
+  onEachLaunch: ((application: Application) => void) | undefined;
+  onEachSignal: ((application: Application) => void) | undefined;
   /** The schedule's last launch. */
   launch: Application | undefined;
   /** The versions of the web service whose new copies fail their checks. */
@@ -69,6 +74,7 @@ export class ReleasePromises {
     if (group === "report") this.launch = application;
     const twin = env["ROLE"] === "migrate" ? processes.find((other) => other.group === group) : undefined;
     if (twin) story.broken("a migration or a launch never runs twice at once", `${group} runs on ${twin.nodeName} too`);
+    this.onEachLaunch?.(application);
     this.#awaitedLaunches.get(group)?.(application);
     this.#awaitedLaunches.delete(group);
     if (this.isRollingBack && (group === "migrate" || env["ROLE"] === "db"))
@@ -90,9 +96,13 @@ export class ReleasePromises {
     this.#volumes.set(volume, { version: Number(release), node: nodeName });
   }
 
+  onTerminate(application: Application): void {
+    this.onEachSignal?.(application);
+  }
+
   onCommit(): void {
     this.#checkServices();
-    this.#checkKeptReleases();
+    if (!this.isPurged) this.#checkKeptReleases();
   }
 
   #checkKeptReleases(): void {

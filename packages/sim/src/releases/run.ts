@@ -9,6 +9,7 @@ import type { Violation } from "../violation.js";
 import { World } from "../world.js";
 import { playAbsence } from "./absence.js";
 import { type Interference, Killed, ReleaseCommand } from "./command.js";
+import { playEnding } from "./ending.js";
 import {
   type ChangeName,
   CHANGES,
@@ -95,10 +96,14 @@ class Team {
     inBackground(this.#watch());
     for (const [number, release] of this.script.releases.entries()) await this.#release(release, number);
     if (this.#promises.differences().length > 0) await this.#releaseCorrection();
-    if (!this.script.absence) return;
+    const { absence, ending } = this.script;
     const team = { site: this.site, command: this.#command, promises: this.#promises };
-    this.#file = await playAbsence(team, this.script.absence, this.#file);
-    await this.#releaseCorrection();
+    if (absence) {
+      this.#file = await playAbsence(team, absence, this.#file);
+      await this.#releaseCorrection();
+    }
+    const killLeader = (): void => this.#killLeader(this.site.servers.leader);
+    if (ending) await playEnding({ ...team, killLeader }, ending, this.#file);
   }
 
   async #releaseCorrection(): Promise<void> {

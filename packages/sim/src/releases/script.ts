@@ -50,6 +50,15 @@ export interface Absence {
   readonly reaction: "nothing" | "change" | "stop" | "purge";
 }
 
+/** At last the team stops the project. */
+export interface Ending {
+  /** Before that, all machines lose their power and boot. */
+  readonly cutsPower: boolean;
+  readonly purges: boolean;
+  /** From the stop's request. */
+  readonly leaderDiesAfterMs: number | undefined;
+}
+
 export interface ReleaseScript {
   readonly seed: number;
   /** How long the servers wait for an image. With a short time they give a release up before the command does. */
@@ -57,6 +66,7 @@ export interface ReleaseScript {
   /** The first one changes the first file, which has not been released. */
   readonly releases: readonly ScriptedRelease[];
   readonly absence?: Absence | undefined;
+  readonly ending?: Ending | undefined;
 }
 
 export function releaseScriptOf(seed: number): ReleaseScript {
@@ -84,7 +94,13 @@ export function releaseScriptOf(seed: number): ReleaseScript {
   };
   const pullSeconds = oneOf(random, 15, 15, 70);
   const releases = Array.from({ length: oneOf(random, 2, 3, 4) }, (_, number) => draw(number));
-  return { seed, pullSeconds, releases, absence: absenceOf(seed) };
+  return { seed, pullSeconds, releases, absence: absenceOf(seed), ending: endingOf(seed) };
+}
+
+function endingOf(seed: number): Ending {
+  const random = new World(seed).randomFor("endings");
+  const leaderDiesAfterMs = oneOf(random, undefined, undefined, 0, 300, 2000);
+  return { cutsPower: chance(random, 0.5), purges: chance(random, 0.3), leaderDiesAfterMs };
 }
 
 function absenceOf(seed: number): Absence | undefined {

@@ -25,6 +25,8 @@ const POLL_MS = 500;
 export interface SiteObserver {
   /** A throw keeps the task from starting. */
   onLaunch(application: Application): void;
+  /** The task gets its kill signal. */
+  onTerminate?(application: Application): void;
   onCommit(): void;
 }
 
@@ -53,7 +55,11 @@ export class Site {
       memoryMB: AMPLE_MEMORY_MB,
       world,
       story,
-      observer: { onLaunch: (each) => observer.onLaunch(each), onTerminate: ignore, beforeChange: ignore },
+      observer: {
+        onLaunch: (each) => observer.onLaunch(each),
+        onTerminate: (each) => observer.onTerminate?.(each),
+        beforeChange: ignore,
+      },
       servers: () => this.servers,
       outsider: undefined,
       mountsHostVolumes: true,
