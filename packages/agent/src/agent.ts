@@ -15,7 +15,7 @@ import { agentListeners } from "./configuration/listeners.js";
 import { CertificateRenewal } from "./machines/certificate-renewal.js";
 import { ClientGateway } from "./node/client-gateway.js";
 import type { AgentParts, StopOptions } from "./parts.js";
-import { startServerIfRoom, startServerWhenRoom } from "./server/full-disk.js";
+import { startServerIfRoom, startServerWhenRoom, type WaitOptions } from "./server/full-disk.js";
 import { keepLogHeadroom } from "./server/log-headroom.js";
 import { type RunningServer, startServer } from "./server/server.js";
 import { NOMAD_VERSION, revision, version } from "./version.js";
@@ -46,7 +46,7 @@ export interface RunningAgent {
   stop(options: StopOptions): Promise<void>;
 }
 
-export interface AgentOptions {
+export interface AgentOptions extends WaitOptions {
   readonly logger: Logger;
   /** Called on a fatal error (a disk error, a broken invariant). The process should exit. */
   readonly onFatal: (error: Error) => void;
@@ -56,8 +56,6 @@ export interface AgentOptions {
   readonly requestLeave?: () => void;
   /** Called when the agent learns that `steppe cluster remove` has removed its machine. It should be stopped. */
   readonly onRemoved?: () => void;
-  /** Called every few seconds while the start waits for something that can take without end. */
-  readonly onWaiting?: (reason: string) => void;
   /** The clock for deadlines, delays and timestamps. Default: the system's. Tests can pass their own. */
   readonly clock?: Clock;
 }
@@ -104,14 +102,16 @@ export async function startAgent(resolved: Configuration, options: AgentOptions)
         must(client, "it has just been started").stop({ leaveTasksRunning: !killTasks }),
       );
       if (configuration.server !== undefined) {
-        server ??= await startServerWhenRoom(parts, client, options.onWaiting);
-        stops.push(keepLogHeadroom(parts, server.context));
+        server ??= await startServerWhenRoom(parts, client, options);
+        if (server) stops.push(keepLogHeadroom(parts, server.context));
       }
     }
     return {
       roles: (["server", "client"] as const).filter((role) => configuration[role] !== undefined),
       httpAddress: configuration.advertise.http,
-      middleware: must(server ?? gateway, "one of both has been started").middleware,
+      get middleware() {
+        return must(server ?? gateway, "one of both has been started").middleware;
+      },
       ready: client?.ready ?? Promise.resolve(),
       metrics: () => must(server?.context.metrics ?? gateway?.metrics, "one of both has been started").prometheus(),
       clientStats: () => (client?.started === true ? client.stats() : undefined),

@@ -4,12 +4,13 @@ import { join } from "node:path";
 import { setFlagsFromString } from "node:v8";
 
 import type { Logger } from "winston";
-import { BACKGROUND, errorMessage, inBackground, onBackgroundError, systemClock } from "@steppe/shared";
+import { BACKGROUND, errorMessage, inBackground, isDiskFull, onBackgroundError, systemClock } from "@steppe/shared";
 import { machineErrors } from "@steppe/access";
 import { SHUTDOWN_MAX_MS } from "@steppe/client";
 
 import { type RunningAgent, startAgent } from "./agent.js";
 import {
+  type Configuration,
   type ConfigurationFile,
   configurationWarnings,
   loadConfiguration,
@@ -45,16 +46,13 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
     const configuration = resolveConfiguration(file, mode);
     const logger = createLogger(configuration);
     const serviceManager = new ServiceManager(process.env, logger);
-    const warnings = [
-      loneServerWarning(file, configuration.server?.bootstrapExpect),
-      ...configurationWarnings(file),
-      exposureWarning(configuration),
-    ];
-    for (const warning of warnings) if (warning !== undefined) logger.warn(warning);
+    logWarnings(file, configuration, logger);
     const failure = Promise.withResolvers<number>();
+    let interruption: Promise<void> | undefined;
     const onFatal = (error: Error): void => {
       logger.error(error.message);
-      failure.resolve(1);
+      // A server without room has halted, and no next agent would stop the tasks of a machine that shuts down.
+      failure.resolve(interruption && isDiskFull(error) ? interruption.then(() => 1) : 1);
     };
     onBackgroundError(backgroundErrorHandler(logger, systemClock, onFatal));
     const reload = async (): Promise<void> => {
@@ -65,25 +63,33 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
         serviceManager.ready(`listens on ${address}`);
       }
     };
-    const stopRequest = Promise.withResolvers<"leave" | "removed">();
+    const stopRequest = new StopRequest();
     const started = startAgent(configuration, {
       logger,
       onFatal,
       requestReload: reload,
-      requestLeave: () => stopRequest.resolve("leave"),
-      onRemoved: () => stopRequest.resolve("removed"),
-      // A unit that is still starting would hold back multi-user.target, and so the rest of the boot, without limit.
-      onWaiting: (reason) => serviceManager.ready(reason),
+      requestLeave: () => stopRequest.make("leave"),
+      onRemoved: () => stopRequest.make("removed"),
+      stopRequested: stopRequest.signal,
+      onWaiting: (reason) => {
+        // The node agent runs by now, so a shutdown of the machine must stop its tasks.
+        stopRequest.listenForSignals();
+        // A unit that is still starting would hold back multi-user.target, and so the rest of the boot, without limit.
+        serviceManager.ready(reason);
+      },
     });
     // systemd can reload a unit that is ready, and the signal's default action would end the agent.
     reloadOnHangUp(() => started.then(reload), logger);
     const agent = await started;
     const address = `${configuration.tls?.http === true ? "https" : "http"}://${agent.httpAddress}`;
-    process.on("SIGUSR1", () => inBackground(printMetrics(agent)));
-    tuneV8();
-    logger.info(`Steppe agent ${configuration.name} (${agent.roles.join(" and ")}) listens on ${address}`);
-    serviceManager.ready(`listens on ${address}`);
-    const stopped = Promise.race([untilSignal(), stopRequest.promise]).then(async (reason) => {
+    stopRequest.listenForSignals();
+    if (!stopRequest.signal.aborted) {
+      process.on("SIGUSR1", () => inBackground(printMetrics(agent)));
+      tuneV8();
+      logger.info(`Steppe agent ${configuration.name} (${agent.roles.join(" and ")}) listens on ${address}`);
+      serviceManager.ready(`listens on ${address}`);
+    }
+    const stopped = stopRequest.reason.then(async (reason) => {
       logger.info(`${reason}: stopping`);
       serviceManager.stopping();
       if (reason === "removed") {
@@ -97,7 +103,7 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
       if (await serviceManager.isShuttingDown()) {
         logger.info("The machine shuts down");
         serviceManager.waiting("stops the tasks", SHUTDOWN_MAX_MS + 3 * STOP_TIMEOUT_MS);
-        await agent.interruptTasks();
+        await (interruption = agent.interruptTasks());
       }
       return stopOrTimeOut(agent, leavesCluster);
     });
@@ -115,6 +121,15 @@ export async function checkAgentProcess({ dev, paths, flags }: AgentArguments): 
   return fault === undefined ? 0 : 1;
 }
 
+function logWarnings(file: ConfigurationFile, configuration: Configuration, logger: Logger): void {
+  const warnings = [
+    loneServerWarning(file, configuration.server?.bootstrapExpect),
+    ...configurationWarnings(file),
+    exposureWarning(configuration),
+  ];
+  for (const warning of warnings) if (warning !== undefined) logger.warn(warning);
+}
+
 function reloadOnHangUp(reload: () => Promise<void>, logger: Logger): void {
   process.on("SIGHUP", () =>
     inBackground(reload().catch((error: unknown) => logger.error(`Nothing was reloaded: ${errorMessage(error)}`))),
@@ -126,10 +141,27 @@ async function printMetrics(agent: RunningAgent): Promise<void> {
   process.stderr.write(await agent.metrics());
 }
 
-function untilSignal(): Promise<"SIGINT" | "SIGTERM"> {
-  return new Promise((resolve) => {
-    for (const signal of ["SIGINT", "SIGTERM"] as const) process.once(signal, resolve);
-  });
+type StopReason = "SIGINT" | "SIGTERM" | "leave" | "removed";
+
+/** The first request to stop the agent. */
+class StopRequest {
+  readonly #made = new AbortController();
+  readonly #reason = Promise.withResolvers<StopReason>();
+  readonly signal = this.#made.signal;
+  readonly reason = this.#reason.promise;
+  #listens = false;
+
+  make(reason: StopReason): void {
+    this.#reason.resolve(reason);
+    this.#made.abort();
+  }
+
+  /** Before the first call, a signal ends the process at once. So does the same signal for a second time. */
+  listenForSignals(): void {
+    if (this.#listens) return;
+    this.#listens = true;
+    for (const signal of ["SIGINT", "SIGTERM"] as const) process.once(signal, () => this.make(signal));
+  }
 }
 
 /** Resolves with the exit code: 0 if the agent stops in time, otherwise 1. */

@@ -23,12 +23,22 @@ export async function startServerIfRoom(
   }
 }
 
-/** Waits while the node agent removes garbage, stops the task that fills the disk, and releases its reserve. */
+export interface WaitOptions {
+  /** Called every few seconds while the start waits for something that can take without end. */
+  readonly onWaiting?: (reason: string) => void;
+  /** Ends that wait. The agent then has no server, and is only good for stopping its tasks and itself. */
+  readonly stopRequested?: AbortSignal;
+}
+
+/**
+ * Waits while the node agent removes garbage, stops the task that fills the disk, and releases its reserve. Returns
+ * undefined if a stop is requested first.
+ */
 export async function startServerWhenRoom(
   parts: AgentParts,
   client: Client,
-  onWaiting?: (reason: string) => void,
-): Promise<RunningServer> {
+  { onWaiting, stopRequested }: WaitOptions,
+): Promise<RunningServer | undefined> {
   const { directory, wireClock, logger } = parts;
   const reason =
     `the disk of ${directory.path} is full: the node agent runs, and the server starts as soon as there is room. ` +
@@ -38,6 +48,7 @@ export async function startServerWhenRoom(
     for (let steady = 0; steady < STEADY_CHECKS;) {
       if (checks++ % CHECKS_PER_REPORT === 0) onWaiting?.(reason);
       await sleep(wireClock, CHECK_INTERVAL_MS);
+      if (stopRequested?.aborted) return undefined;
       steady = (await hasRoom(parts)) ? steady + 1 : 0;
     }
     const server = await startServerIfRoom(parts, () => client);
