@@ -31,24 +31,23 @@ export function findFiles({ flags }: Invocation): readonly string[] {
   }
 }
 
-export function requireFiles(invocation: Invocation): readonly string[] {
-  const files = findFiles(invocation);
+export function requireFiles(invocation: Invocation, files = findFiles(invocation)): readonly string[] {
   if (files.length > 0) return files;
   throw errors.invalid({ reason: "no compose.yaml is in this directory or above it: go to the project, or add -file" });
 }
 
 /** The shell's project name also holds in the directory of a tool's file, where the flag is typed for one command. */
-const meansFiles = (invocation: Invocation): boolean =>
-  invocation.flags.has("project-name")
-    ? invocation.flags.has("file") || Boolean(process.env["COMPOSE_FILE"])
-    : findFiles(invocation).length > 0;
+const meansFiles = ({ flags }: Invocation): boolean =>
+  !flags.has("project-name") || flags.has("file") || Boolean(process.env["COMPOSE_FILE"]);
 
 function identify(invocation: Invocation, changesAll: boolean): { name: string; options?: LoadOptions } {
   const given = invocation.flags.text("project-name") ?? (process.env["COMPOSE_PROJECT_NAME"] || undefined);
   if (given === "") throw errors.emptyArgument();
   if (given !== undefined && !(changesAll && meansFiles(invocation))) return { name: given };
-  const options = loadOptionsOf(invocation.with(requireFiles(invocation)));
-  if (given !== undefined) return { name: given, options };
+  const files = findFiles(invocation);
+  if (given !== undefined)
+    return { name: given, ...(files.length > 0 && { options: loadOptionsOf(invocation.with(files)) }) };
+  const options = loadOptionsOf(invocation.with(requireFiles(invocation, files)));
   const { name, problems } = loadProjectName(options);
   if (problems.length === 0) return { name, options };
   const lines = ["cannot read the project's name. Add -project-name, or correct:", ...problems.map(problemLine)];
