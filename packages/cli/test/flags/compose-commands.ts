@@ -74,6 +74,21 @@ async function composeProjects({ steppe, cluster }: Stage): Promise<void> {
   await steppe.fails("compose up -p tidy -f laptop/tools/compose.yaml", "released from compose.yaml.");
   await steppe.shows("compose up -p tidy -f laptop/compose.yaml", 'removes them: the job "tidy-ci-schedule"');
   await steppe.ok("job stop -purge -detach tidy");
+  const schedule = "{ image: a, x-schedule: '0 0 29 2 *' }";
+  writeFileSync("kept.yaml", `services: { one: { image: a, x-schedule: '0 0 29 2 *', volumes: [/data] } }`);
+  writeFileSync("bare.yaml", `services: { one: ${schedule} }`);
+  for (const name of ["extra.yaml", "bare.prod.yaml"]) writeFileSync(name, `services: { two: ${schedule} }`);
+  for (const [name, other, warning] of [
+    ["kept", "extra.yaml", "last released with extra.yaml"],
+    ["bare", "bare.prod.yaml", "bare.prod.yaml is not read"],
+  ]) {
+    const alone = `compose up -p ${name} -node node-2 -f ${name}.yaml`;
+    await steppe.ok(`${alone} -f ${other}`);
+    await steppe.ok(`job stop -purge -detach ${name}`);
+    expect((await steppe.run(alone)).err).toContain(warning);
+    expect((await steppe.run(alone)).err).not.toContain(other);
+    await steppe.ok(`job stop -purge -detach ${name}`);
+  }
   writeFileSync("both.env", "STAGE=test\nCOMPOSE_FILE=nightly.yaml:needs.yaml");
   expect((await steppe.run("job validate -env-file both.env nightly.yaml")).err).toContain("needs.yaml is not read");
   await steppe.fails("compose run -p night -allow all report", "-allow needs shared-data");

@@ -43,6 +43,22 @@ export function missingFile(situation: Situation, removals: readonly string[]): 
   return `the project was released from ${missing.map(printable).join(" and ")}. This run has other files, and ${effect}`;
 }
 
+/** A file can hold only settings, such as a domain. And after a purge, no job shows what a run would remove. */
+export function warnOfOmittedFiles(situation: Situation): void {
+  const { options, translation } = situation.wanted;
+  const { files } = options;
+  const recorded = recordedFiles(situation.observed.state);
+  // A project's only file can have a new name in each release.
+  if (!files || translation.whole || recorded.length < 2) return;
+  const isNamed = (file: string): boolean =>
+    hasName(files, file) || (hasDefaultName(file) && files.some(hasDefaultName));
+  for (const name of recorded.filter((file) => !isNamed(file)).map((file) => printable(basename(file))))
+    situation.say(
+      "warning",
+      `the project was last released with ${name}, and this run goes without that file's services and settings. To keep them, run it again with all of the project's files`,
+    );
+}
+
 /** Two paths in a repository name two files. So do two in nested directories: no checkout is inside another. */
 function areInOneTree(one = "", other = ""): boolean {
   const isBelow = (file: string, above: string): boolean => dirname(file).startsWith(join(dirname(above), sep));

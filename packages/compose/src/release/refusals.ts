@@ -15,7 +15,7 @@ import { knownImagesOf } from "../translation/images.js";
 import { jobsOf, type Translation } from "../translation/translate.js";
 import { faultsOf } from "./databases.js";
 import { groupsOf, imagesOf, isSameGroup, named, namesOf, nodeOf, repositoryOf, volumesOf } from "./groups.js";
-import { missingFile } from "./file-record.js";
+import { missingFile, warnOfOmittedFiles } from "./file-record.js";
 import type { Observed, Risk, Step } from "./model.js";
 import { ONE_OFF_META } from "./one-off.js";
 import { rejectedPassword } from "./password-release.js";
@@ -121,6 +121,7 @@ export const announceRemovals: Stage = (situation) => {
   const removed = removalsOf(situation);
   if (removed.length > 0)
     situation.say("line", `The file no longer has these, so the release removes them: ${removed.join(", ")}`);
+  else warnOfOmittedFiles(situation);
   const mounted = mountedVolumes(wanted.translation.storage);
   for (const id of running || mounted.length === 0 ? [] : situation.commands)
     situation.say(

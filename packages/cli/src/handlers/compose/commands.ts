@@ -38,6 +38,7 @@ export async function runJob(invocation: Invocation, selection?: Selection): Pro
   const failure = await project.check();
   if (flags.switch("output")) return printJobs(project, failure);
   if (failure) throw failure.error;
+  project.mentionVariants();
   // The lock is a variable below the job's path, which a foreign job must not get.
   const reason = foreignJobReason(project.translate(), await jobsNear(invocation.api, project.name));
   if (reason !== undefined) throw errors.invalid({ reason });
@@ -104,6 +105,7 @@ export async function planJob(invocation: Invocation): Promise<number> {
     const project = new Project(invocation);
     const failure = await project.check();
     if (failure) throw failure.error;
+    project.mentionVariants();
     await buildImages(project, { pushes: false });
     const observer = await Observer.begin(project);
     const wanted = project.wanted();

@@ -6,7 +6,6 @@ import type { RowOf } from "@steppe/api";
 import {
   type BuiltImage,
   type KnownImage,
-  listedFiles,
   type LoadedProject,
   type LoadOptions,
   loadProject,
@@ -34,6 +33,7 @@ import { readFile } from "../../file.js";
 import type { Invocation } from "../../invocation.js";
 import { statePath } from "../../objects/project-jobs.js";
 import { isUrl } from "../jobs/download.js";
+import { unreadDefaults, unreadVariants } from "./unread-files.js";
 
 export interface Selection {
   readonly services: readonly string[];
@@ -58,6 +58,7 @@ export class Project {
   /** The key of a project that has none yet. */
   readonly #newKey = randomBytes(32).toString("base64");
   #allowsUnlimitedMemory = true;
+  readonly #loadOptions: LoadOptions;
   readonly #loaded: LoadedProject;
   readonly #options: ReleaseOptions;
 
@@ -67,20 +68,25 @@ export class Project {
     services: readonly string[] = [],
   ) {
     const { api } = invocation;
-    const options = loadOptionsOf(invocation);
-    const { file } = options;
+    const options = (this.#loadOptions = loadOptionsOf(invocation));
     this.directory = options.directory;
     this.#loaded = loadProject({ ...options, services });
     const named = invocation.args.map((each) => resolve(each));
-    const overrides = ["yaml", "yml"].map((ending) => file.replace(/ya?ml$/i, `override.${ending}`));
-    const listed = listedFiles(options).map((each) => relative("", resolve(this.directory, each)));
-    for (const override of new Set([...overrides, ...(listed.includes(relative("", file)) ? listed : [])]))
-      if (existsSync(override) && !named.includes(resolve(override)))
-        invocation.note(`Warning: ${override} is not read. To use it, name it after ${file}.`);
+    this.#warnOfUnread(unreadDefaults(options));
     const { isNamedAfterDirectory } = this.#loaded;
     this.#options = { ...optionsOf(invocation), isNamedAfterDirectory, files: named.map(pathInRepository) };
     this.name = this.#loaded.project.name;
     this.namespace = api.namespace ??= "default";
+  }
+
+  #warnOfUnread(files: readonly string[]): void {
+    for (const file of files)
+      this.invocation.note(`Warning: ${file} is not read. To use it, name it after ${this.#loadOptions.file}.`);
+  }
+
+  /** For a project without a record of its files: a new one, or one without storage that was purged. */
+  mentionVariants(): void {
+    if (this.state.files === undefined) this.#warnOfUnread(unreadVariants(this.#loadOptions));
   }
 
   hasService(name: string): boolean {
