@@ -15,6 +15,14 @@ export { ContainerCgroups } from "./container-cgroups.js";
 export type { CgroupUsage } from "./cgroup-usage.js";
 export { type Compression, compressionOf, DECOMPRESSORS, MAGIC_BYTES_MAX } from "./decompression.js";
 export {
+  paddedTarBytes,
+  parsePaxRecords,
+  type PaxRecords,
+  TAR_BLOCK_BYTES,
+  TAR_FIELDS,
+  tarNumberIn,
+} from "./tar-fields.js";
+export {
   type DiskSpace,
   diskSpace,
   instantDiskSpace,

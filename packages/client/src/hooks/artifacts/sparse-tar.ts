@@ -1,23 +1,25 @@
 import { type FileHandle, open } from "node:fs/promises";
 
-const BLOCK = 512;
+import {
+  paddedTarBytes,
+  parsePaxRecords,
+  type PaxRecords,
+  TAR_BLOCK_BYTES,
+  TAR_FIELDS,
+  tarNumberIn,
+} from "@steppe/linux";
+
 const CHUNK_BYTES = 1024 * 1024;
 /** The limit for an extended header, and for the map of one sparse file. */
 const METADATA_BYTES_MAX = 16 * 1024 * 1024;
 
-/** The byte ranges of a header's fields (GNU tar's manual, "Basic Tar Format"). */
-const SIZE = [124, 136] as const;
-const CHECKSUM = [148, 156] as const;
-const TYPE = 156;
-const GNU = { from: 345, map: [386, 482], isExtended: 482, realSize: [483, 495], extensionMap: [0, 504] } as const;
+const { size: SIZE, checksum: CHECKSUM, type: TYPE, gnu: GNU } = TAR_FIELDS;
 
 /** A sparse file: its size, and an offset and a length for each part that the archive stores. */
 interface SparseMap {
   readonly size: number;
   readonly numbers: readonly number[];
 }
-
-type Records = readonly (readonly [key: string, value: string])[];
 
 /**
  * Yields a tar archive in which every sparse file has become a regular one, because the tar library cannot read them.
@@ -28,15 +30,15 @@ export async function* expandSparseFiles(file: string, pathHeader: (name: string
   const handle = await open(file);
   try {
     const archive = new Reader(handle, (await handle.stat()).size);
-    let records: Records = [];
+    let records: PaxRecords = [];
     while (!archive.ended) {
-      const header = await archive.read(BLOCK);
+      const header = await archive.read(TAR_BLOCK_BYTES);
       if (header.every((byte) => byte === 0)) break;
       const type = String.fromCharCode(header[TYPE] ?? 0);
-      const size = numberIn(header.subarray(...SIZE));
+      const size = tarNumberIn(header.subarray(...SIZE));
       if (type === "x") {
-        const data = await archive.read(padded(size));
-        records = parseRecords(data.subarray(0, size));
+        const data = await archive.read(paddedTarBytes(size));
+        records = parsePaxRecords(data.subarray(0, size));
         if (!isSparse(records)) yield* [header, data];
         continue;
       }
@@ -47,19 +49,24 @@ export async function* expandSparseFiles(file: string, pathHeader: (name: string
         yield* expandEntry(archive, header, stored, records);
       } else {
         yield header;
-        yield* archive.chunks(padded(stored));
+        yield* archive.chunks(paddedTarBytes(stored));
       }
       records = [];
     }
-    yield* zeros(2 * BLOCK);
+    yield* zeros(2 * TAR_BLOCK_BYTES);
   } finally {
     await handle.close();
   }
 }
 
-async function* expandEntry(archive: Reader, header: Buffer, stored: number, records: Records): AsyncGenerator<Buffer> {
+async function* expandEntry(
+  archive: Reader,
+  header: Buffer,
+  stored: number,
+  records: PaxRecords,
+): AsyncGenerator<Buffer> {
   const oldMap = isSparse(records) ? undefined : await readOldMap(archive, header);
-  const end = archive.position + padded(stored);
+  const end = archive.position + paddedTarBytes(stored);
   const { size, numbers } = oldMap ?? (await readPaxMap(archive, records));
   if (![size, ...numbers].every((n) => Number.isSafeInteger(n) && n >= 0)) throw damaged();
   yield regularHeader(header, size);
@@ -71,7 +78,7 @@ async function* expandEntry(archive: Reader, header: Buffer, stored: number, rec
     yield* archive.chunks(length);
     written = offset + length;
   }
-  yield* zeros(padded(size) - written);
+  yield* zeros(paddedTarBytes(size) - written);
   if (!(end >= archive.position)) throw damaged();
   archive.position = end;
 }
@@ -81,20 +88,20 @@ async function readOldMap(archive: Reader, header: Buffer): Promise<SparseMap> {
   const numbers: number[] = [];
   const add = (fields: Buffer): void => {
     for (let at = 0; at < fields.length && fields[at] !== 0; at += 12)
-      numbers.push(numberIn(fields.subarray(at, at + 12)));
+      numbers.push(tarNumberIn(fields.subarray(at, at + 12)));
   };
   add(header.subarray(...GNU.map));
   for (let more = header[GNU.isExtended]; more;) {
     if (numbers.length * 12 > METADATA_BYTES_MAX) throw damaged();
-    const block = await archive.read(BLOCK);
+    const block = await archive.read(TAR_BLOCK_BYTES);
     add(block.subarray(...GNU.extensionMap));
     more = block[GNU.extensionMap[1]];
   }
-  return { size: numberIn(header.subarray(...GNU.realSize)), numbers };
+  return { size: tarNumberIn(header.subarray(...GNU.realSize)), numbers };
 }
 
 /** Versions 0.0 and 0.1 have the map in the extended header. In 1.0 it precedes the data: a count, then the numbers. */
-async function readPaxMap(archive: Reader, records: Records): Promise<SparseMap> {
+async function readPaxMap(archive: Reader, records: PaxRecords): Promise<SparseMap> {
   const size = Number(valueOf(records, "GNU.sparse.realsize") ?? valueOf(records, "GNU.sparse.size"));
   if (valueOf(records, "GNU.sparse.major") === undefined) {
     const parts = records.filter(([key]) => /^GNU\.sparse\.(map|offset|numbytes)$/.test(key));
@@ -102,8 +109,8 @@ async function readPaxMap(archive: Reader, records: Records): Promise<SparseMap>
   }
   const lines: number[] = [];
   let rest = "";
-  for (let bytes = 0; lines.length <= 2 * (lines[0] ?? 0); bytes += BLOCK) {
-    const parts = (rest + (await archive.read(BLOCK)).toString("latin1")).split("\n");
+  for (let bytes = 0; lines.length <= 2 * (lines[0] ?? 0); bytes += TAR_BLOCK_BYTES) {
+    const parts = (rest + (await archive.read(TAR_BLOCK_BYTES)).toString("latin1")).split("\n");
     rest = parts.pop() ?? "";
     if (bytes > METADATA_BYTES_MAX || parts.length === 0) throw damaged();
     lines.push(...parts.map(Number));
@@ -111,29 +118,9 @@ async function readPaxMap(archive: Reader, records: Records): Promise<SparseMap>
   return { size, numbers: lines.slice(1) };
 }
 
-/** Each record is `LENGTH KEY=VALUE` and a newline, where the length counts the whole record. */
-function parseRecords(data: Buffer): Records {
-  const records: [string, string][] = [];
-  for (let at = 0; at < data.length;) {
-    const length = Number.parseInt(data.toString("latin1", at, at + 12), 10);
-    const [, key, value] = /^\d+ ([^=]+)=(.*)\n$/s.exec(data.toString("utf8", at, at + length)) ?? [];
-    if (key === undefined || value === undefined) throw damaged();
-    records.push([key, value]);
-    at += length;
-  }
-  return records;
-}
-
-const valueOf = (records: Records, key: string): string | undefined => records.find(([name]) => name === key)?.[1];
-const isSparse = (records: Records): boolean => records.some(([key]) => key.startsWith("GNU.sparse."));
-const padded = (bytes: number): number => Math.ceil(bytes / BLOCK) * BLOCK;
+const valueOf = (records: PaxRecords, key: string): string | undefined => records.find(([name]) => name === key)?.[1];
+const isSparse = (records: PaxRecords): boolean => records.some(([key]) => key.startsWith("GNU.sparse."));
 const damaged = (): Error => new Error("the archive is damaged");
-
-/** A numeric field is octal text, or binary if its first bit is set. */
-function numberIn(field: Buffer): number {
-  if (field[0] === 0x80) return field.subarray(1).reduce((sum, byte) => sum * 256 + byte, 0);
-  return Number.parseInt(field.toString("latin1"), 8) || 0;
-}
 
 function regularHeader(sparse: Buffer, size: number): Buffer {
   const header = Buffer.from(sparse);
