@@ -1,7 +1,17 @@
 // Images as `docker save` writes them, for tests without an engine. Their layers are any bytes.
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { mkdirSync, mkdtempSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  closeSync,
+  ftruncateSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  symlinkSync,
+  writeFileSync,
+  writeSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { gzipSync } from "node:zlib";
@@ -11,6 +21,23 @@ export const digestOf = (bytes: Buffer): string => `sha256:${createHash("sha256"
 /** Bytes that do not compress, and are the same for the same name. */
 export const layerOf = (name: string, bytes = 1000): Buffer =>
   createHash("shake256", { outputLength: bytes }).update(name).digest();
+
+/** GNU tar's options for each of its formats of sparse files. */
+export const SPARSE_FORMATS = ["--format=gnu", ...["0.0", "0.1", "1.0"].map((v) => `-H posix --sparse-version=${v}`)];
+
+/** A real tar, with two sparse files of `bytes` and an ordinary one before them. Each has `parts` blocks of data. */
+export function sparseLayerOf(bytes: number, format = "--format=gnu", parts = 0): Buffer {
+  const directory = mkdtempSync(join(tmpdir(), "layer-"));
+  const names = ["plain", "long".repeat(40), "last"];
+  writeFileSync(join(directory, "plain"), layerOf("plain"));
+  for (const name of names.slice(1)) {
+    const file = openSync(join(directory, name), "w");
+    for (let part = 0; part < parts; part++) writeSync(file, "data", part * 65_536);
+    ftruncateSync(file, bytes);
+    closeSync(file);
+  }
+  return execFileSync("tar", ["-C", directory, "--sparse", ...format.split(" "), "-cf", "-", ...names]);
+}
 
 export function imageOf(...layers: Buffer[]) {
   const architecture = process.arch === "x64" ? "amd64" : process.arch;

@@ -22,6 +22,7 @@ import { type ImageCleaner, RELEASE } from "./image-cleaner.js";
 import { inspectImage, isStoredName, listImages, readLayers } from "./image-details.js";
 import type { ImageSpace } from "./image-space.js";
 import { aborted, recoverable } from "./images.js";
+import { LayerHoles } from "./layer-holes.js";
 import { markOf, tenantOf } from "./tenants.js";
 
 const OCI = "application/vnd.oci.image.";
@@ -45,6 +46,8 @@ interface Load {
   readonly waiters: Set<ImageUser>;
   /** Aborts when the last waiter has left. */
   readonly abandoned: AbortController;
+  /** By digest, of the layers that have been read. */
+  readonly holeBytes: Map<string, number>;
   sentBytes: number;
 }
 
@@ -55,6 +58,14 @@ interface PresentLayers {
   /** In any image, which `baseIds` has. The engine does not unpack them again. */
   readonly unpacked: number;
   readonly baseIds: readonly string[];
+}
+
+interface Archive {
+  readonly blobs: readonly ImageBlob[];
+  /** How many of the first layers it leaves out. */
+  readonly skipped: number;
+  /** Whether the layers that have been read need more room than the load has claimed. */
+  readonly isUnderestimated: () => boolean;
 }
 
 export interface StoredImagesOptions {
@@ -93,7 +104,8 @@ export class StoredImages {
     const { image, tag } = request;
     let shared = this.#loads.get(tag);
     if (!shared || shared.load.abandoned.signal.aborted) {
-      const load: Load = { ...request, waiters: new Set(), abandoned: new AbortController(), sentBytes: 0 };
+      const progress = { holeBytes: new Map<string, number>(), sentBytes: 0 };
+      const load: Load = { ...request, ...progress, waiters: new Set(), abandoned: new AbortController() };
       const ended = this.#enqueue(load).finally(() => this.#loads.get(tag)?.load === load && this.#loads.delete(tag));
       this.#loads.set(tag, (shared = { load, ended }));
     }
@@ -143,27 +155,30 @@ export class StoredImages {
     // An engine needs no file for a layer that it has. If it refuses such an archive, it gets all layers.
     for (let skipped = own, failures = 0; ;) {
       // The layers are not compressed. The engine stores the archive, and then unpacks it.
-      const neededBytes = sizeOf(distinct(layers.slice(skipped))) + sizeOf(layers.slice(unpacked));
+      const holeBytes = holesOf(load, layers.slice(unpacked));
+      const neededBytes = sizeOf(distinct(layers.slice(skipped))) + sizeOf(layers.slice(unpacked)) + holeBytes;
+      const isUnderestimated = (): boolean => holesOf(load, layers.slice(unpacked)) > holeBytes;
       const isForRelease = [...waiters].every(({ allocationId }) => allocationId === RELEASE);
       try {
         const transfer = { image, subject, neededBytes, isForRelease, baseIds };
-        return await space.guard(transfer, (full) => this.#transfer(load, blobs, skipped, full));
+        return await space.guard(transfer, (full) => this.#transfer(load, { blobs, skipped, isUnderestimated }, full));
       } catch (error) {
         if (isNoRoom(error) || abandoned.signal.aborted) throw error;
+        if (isUnderestimated()) continue;
         if (skipped > 0 && !(error instanceof DownloadError)) skipped = 0;
         else if (++failures === ATTEMPTS) throw error;
       }
     }
   }
 
-  async #transfer(load: Load, blobs: readonly ImageBlob[], skipped: number, full: AbortSignal): Promise<void> {
+  async #transfer(load: Load, archive: Archive, full: AbortSignal): Promise<void> {
     const { engine, access } = this.options;
     const { tag, wanted } = load;
     // The namespace has uploaded each of these files.
-    const owned = blobs.map(({ Digest }) => Digest);
+    const owned = archive.blobs.map(({ Digest }) => Digest);
     const rights = { tenant: wanted.tenant, isPrivate: true, source: "", owned };
     await access.acquire({ ...rights, references: [tag], timeoutMs: ENGINE_IDLE_MS }, async () => {
-      await this.#send(load, blobs, skipped, full).catch(async (error: unknown) => {
+      await this.#send(load, archive, full).catch(async (error: unknown) => {
         // The containerd store names an image before it unpacks it.
         await engine.json({ method: "DELETE", path: `/images/${encodeURIComponent(tag)}` }).catch(() => undefined);
         throw error;
@@ -196,12 +211,14 @@ export class StoredImages {
    * An abandoned load ends only while the archive is sent. An engine goes on unpacking without its client, so the next
    * load has to wait for that, and the image has to be recorded for its removal.
    */
-  async #send(load: Load, blobs: readonly ImageBlob[], skipped: number, full: AbortSignal): Promise<void> {
+  async #send(load: Load, archive: Archive, full: AbortSignal): Promise<void> {
     const { source, wanted, tag, abandoned } = load;
     const stopped = AbortSignal.any([abandoned.signal, full]);
     stopped.throwIfAborted();
-    const archive = archiveOf(blobs, skipped, tag, (blob) => source.read(wanted, blob, stopped));
-    const body = Readable.from(counted(archive, load), { objectMode: false });
+    const chunks = archiveOf(archive, tag, async (blob) =>
+      measured(await source.read(wanted, blob, stopped), blob, load),
+    );
+    const body = Readable.from(counted(chunks, load), { objectMode: false });
     const cancel = new AbortController();
     abandoned.signal.addEventListener("abort", () => body.readableEnded || cancel.abort(), { once: true });
     try {
@@ -238,13 +255,13 @@ async function* counted(chunks: AsyncIterable<Buffer>, load: Load): AsyncGenerat
 
 /** As `docker save` writes it, without the first `skipped` layers. The lists are last, so no part can be loaded. */
 async function* archiveOf(
-  blobs: readonly ImageBlob[],
-  skipped: number,
+  { blobs, skipped, isUnderestimated }: Archive,
   tag: string,
   read: (blob: ImageBlob) => Promise<AsyncIterable<Buffer>>,
 ): AsyncGenerator<Buffer> {
   for (const blob of distinct(blobs.filter((_, at) => at === 0 || at > skipped)))
     yield* entry(pathOf(blob), blob.Bytes, async () => uncompressed(await read(blob)));
+  if (isUnderestimated()) throw new Error("the layers have sparse files");
   for (const [path, text] of Object.entries(listsOf(blobs, tag)))
     yield* entry(path, text.length, () => [Buffer.from(text)]);
   yield Buffer.alloc(2 * BLOCK_BYTES);
@@ -263,6 +280,19 @@ async function* uncompressed(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buff
     yield chunk;
   }
 }
+
+/** Sparse files are rare, so the layers are not read in advance. A load that finds any begins again. */
+async function* measured(chunks: AsyncIterable<Buffer>, { Digest }: ImageBlob, load: Load): AsyncGenerator<Buffer> {
+  const holes = new LayerHoles();
+  for await (const chunk of chunks) {
+    holes.push(chunk);
+    if (holes.bytes > (load.holeBytes.get(Digest) ?? 0)) load.holeBytes.set(Digest, holes.bytes);
+    yield chunk;
+  }
+}
+
+const holesOf = ({ holeBytes }: Load, layers: readonly ImageBlob[]): number =>
+  layers.reduce((sum, { Digest }) => sum + (holeBytes.get(Digest) ?? 0), 0);
 
 const distinct = (blobs: readonly ImageBlob[]): ImageBlob[] => [
   ...new Map(blobs.map((blob) => [blob.Digest, blob])).values(),

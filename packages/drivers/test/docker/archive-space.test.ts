@@ -3,7 +3,7 @@ import { zstdCompressSync } from "node:zlib";
 
 import { afterEach, expect, test } from "@jest/globals";
 
-import { archiveOf, digestOf, imageOf, layerOf } from "../../../../test/support/images/archives.js";
+import { archiveOf, digestOf, imageOf, layerOf, sparseLayerOf } from "../../../../test/support/images/archives.js";
 import { ManualClock } from "../../../shared/test/manual-clock.js";
 import { ImageSpace } from "../../src/container/image-space.js";
 import { loadArchive } from "../../src/container/loaded-images.js";
@@ -15,6 +15,7 @@ afterEach(closeStandIns);
 
 const RANDOM = imageOf(layerOf("random", 100_000));
 const ZEROS = imageOf(Buffer.alloc(1_000_000));
+const SPARSE = imageOf(sparseLayerOf(1_000_000));
 const SKIPPABLE_FRAME = Buffer.from("502a4d1800000000", "hex");
 const FRAMED = imageOf(Buffer.concat([SKIPPABLE_FRAME, zstdCompressSync(ZEROS.layers[0])]));
 
@@ -51,6 +52,8 @@ test.each([
   ["only the archive fits", RANDOM, "classic"],
   ["a small archive has a large compressed layer", ZEROS, "containerd"],
   ["a large zstd layer begins with a skippable frame", FRAMED, "classic"],
+  ["a small layer has large sparse files", SPARSE, "classic"],
+  ["a compressed layer has large sparse files", SPARSE, "containerd"],
 ] as const)("the engine gets no archive if %s", async (_name, image, layout) => {
   const node = await startNode(200_000, image);
   await expect(node.load(archiveOf(image, layout))).rejects.toMatchObject({ code: "noRoomForImage" });

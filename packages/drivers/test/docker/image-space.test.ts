@@ -3,7 +3,7 @@ import type { ServerResponse } from "node:http";
 
 import { afterEach, expect, test } from "@jest/globals";
 
-import { digestOf, imageOf, layerOf, type TestImage } from "../../../../test/support/images/archives.js";
+import { digestOf, imageOf, layerOf, sparseLayerOf, type TestImage } from "../../../../test/support/images/archives.js";
 import { until } from "../../../../test/support/until.js";
 import { ManualClock } from "../../../shared/test/manual-clock.js";
 import { ImageAccess } from "../../src/container/image-access.js";
@@ -25,7 +25,8 @@ const SMALL = imageOf(layerOf("small"));
 const COMPRESSED = ["425a6839", "1f8b0800", "fd377a585a00", "28b52ffd", "502a4d18"].map((magic) =>
   imageOf(Buffer.concat([Buffer.from(magic, "hex"), layerOf("rest")])),
 );
-const ALL = [WEB, TICK, OTHER, SMALL, ...COMPRESSED];
+const SPARSE = imageOf(sparseLayerOf(1_000_000));
+const ALL = [WEB, TICK, OTHER, SMALL, SPARSE, ...COMPRESSED];
 const NO_ROOM = { code: "noRoomForImage" };
 
 /** The disk is nearly full below 80,000 bytes, and full below 10,000. */
@@ -157,6 +158,14 @@ test("a stored layer that the engine would decompress, to an unknown size, does 
   const node = await startNode();
   for (const image of COMPRESSED) await expect(node.load(image)).rejects.toThrow("compressed twice");
   expect(node.requests).toBe(0);
+});
+
+test("the holes of a stored layer's sparse files need room", async () => {
+  const node = await startNode();
+  await expect(node.load(SPARSE)).rejects.toThrow("the load needs 2 MB");
+  expect(node.requests).toBe(0);
+  node.free = 2_100_000;
+  expect([await node.load(SPARSE), node.requests]).toEqual([SPARSE.digest, 1]);
 });
 
 test("a pull is stopped before the disk is full, and repeated after growing delays", async () => {
