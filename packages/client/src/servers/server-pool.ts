@@ -331,14 +331,25 @@ type Send<T> = (address: string, signal: AbortSignal) => Promise<T>;
 
 const MISDIRECTED = 421;
 const TOO_MANY_REQUESTS = 429;
+const UNAVAILABLE = 503;
 
 /** Whether a request failed because the servers that responded belong to another cluster than the node's tasks. */
 export const isFromAnotherCluster = (error: unknown): boolean =>
   error instanceof Error && hasStatus(error.cause, MISDIRECTED);
 
-/** Whether a request failed because no server could serve it, or because the cluster is overloaded. */
+/** Only the text tells these from a lasting 500, such as that for a variable whose key is lost. */
+const WITHOUT_LEADER =
+  /^(No cluster leader|The leader cannot be reached|The connection to the leader was lost|leadership lost|This server is shutting down)/;
+
+/**
+ * Whether a request failed because no server could serve it, or because the cluster is overloaded. For the node's own
+ * requests, every 5xx becomes `noServerAnswers`. A request for a task gets the first server's response.
+ */
 export const isOutage = (error: unknown): boolean =>
-  hasStatus(error, TOO_MANY_REQUESTS) || (error instanceof SteppeError && error.code === "noServerAnswers");
+  hasStatus(error, TOO_MANY_REQUESTS) ||
+  hasStatus(error, UNAVAILABLE) ||
+  (hasStatus(error, 500) && WITHOUT_LEADER.test(responseText(error))) ||
+  (error instanceof SteppeError && error.code === "noServerAnswers");
 
 const isErrorResponse = (error: unknown): error is SteppeError =>
   error instanceof SteppeError && error.code === "unexpectedResponse";
