@@ -36,6 +36,7 @@ test.each(["noLeader", "noState", "notSent", "unknownOutcome", "excluded", "over
   },
 );
 
-test("another error of the server fails the start with its reason", async () => {
+test("another error of the server fails only a start without last secrets, with its reason", async () => {
+  expect(await start({ status: 500, message: "the key is lost" }, LAST)).toEqual(LAST);
   await expect(start({ status: 500, message: "the key is lost" })).rejects.toThrow("the key is lost");
 });

@@ -49,8 +49,9 @@ async function ensureValues(node: NodeContext, context: TaskContext, values: Val
     values.set(await readSecrets(environment.interpolateValue(blocks) as typeof blocks, sources));
   } catch (error) {
     const { cause } = error as Error;
-    // A task that has crashed must not stay down for as long as the servers have no leader.
-    if (values.value && isOutage(cause)) return context.emit(events.startingWithLastSecrets());
+    // A task that has crashed must not stay down for a fault of the servers, not even a lasting one.
+    if (values.value && (isOutage(cause) || hasStatus(cause, 500)))
+      return context.emit(events.startingWithLastSecrets());
     if (isOutage(cause)) throw new NotReady(events.hookFailure("secrets", "no server can read them now"));
     // The task's token has not been signed yet, or its signing key has been removed.
     if (hasStatus(cause, 403) && (firstToken === "" || (await credentials.renewRevoked()))) throw new NotReady();
