@@ -185,7 +185,7 @@ export class ImageSpace {
       if (room) this.#recordShortage(subject, room.freeBytes - room.limitBytes - claim.extraBytes);
       const reason =
         room && full.signal.aborted
-          ? `it was stopped before it filled the disk of ${room.directory}, which had ${megabytes(room.freeBytes)} free`
+          ? `it was stopped because it does not fit on the disk of ${room.directory}, which had ${megabytes(room.freeBytes)} free`
           : errorMessage(error);
       throw errors.noRoomForImage({ image, reason: withAdvice(reason, claim) }, error);
     } finally {

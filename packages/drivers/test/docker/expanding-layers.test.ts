@@ -186,7 +186,7 @@ test.each([1500, 20_000])(
     await node.shrinkTo(1400);
     expect([refusal, node.isPulling]).toEqual([undefined, true]);
     await node.shrinkTo(1350);
-    expect(await ended).toMatch(/stopped before it filled the disk.*give the agent the engine's HTTPS_PROXY/);
+    expect(await ended).toMatch(/stopped because it does not fit on the disk.*give the agent the engine's HTTPS_PROXY/);
   },
 );
 
@@ -197,7 +197,7 @@ test.each([2000, 20_000])("with %d MB free, its pull is aborted while that buffe
   await until(() => node.reads.some((path) => path.includes("blobs")));
   expect(node.isPulling).toBe(true);
   await node.shrinkTo(1350);
-  expect(await ended).toContain("stopped before it filled the disk");
+  expect(await ended).toContain("stopped because it does not fit on the disk");
 });
 
 test.each([
@@ -213,7 +213,7 @@ test.each([
   await node.shrinkTo(260);
   expect([refusal, node.isPulling]).toEqual([undefined, true]);
   await node.shrinkTo(250);
-  expect(await ended).toContain("stopped before it filled the disk");
+  expect(await ended).toContain("stopped because it does not fit on the disk");
 });
 
 test("with plenty of room the registry gets no request, and a sudden shortage only repeats the pull", async () => {

@@ -176,7 +176,7 @@ test("a pull is stopped before the disk is full, and repeated after growing dela
     await until(() => node.requests === requests);
     node.free = 9000;
     await node.clock.advance(50);
-    expect(await pull).toContain("stopped before it filled the disk of /var/lib/docker");
+    expect(await pull).toContain("stopped because it does not fit on the disk of /var/lib/docker");
     node.free = 1_000_000;
   };
   await fill(1);

@@ -44,7 +44,7 @@ test("a pull is aborted while there is room for what the engine still unpacks", 
   expect(await disk.runningAt(600)).toEqual(["a"]);
   expect(await disk.runningAt(260)).toEqual(["a"]);
   expect(await disk.runningAt(250, 10)).toEqual([]);
-  expect(await pull).toContain("stopped before it filled the disk");
+  expect(await pull).toContain("stopped because it does not fit on the disk");
 });
 
 test("without that room no pull begins, but a small load does", async () => {
