@@ -9,6 +9,7 @@ import { type Change, jobKey, jobKeyOf, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   AllocClientStatus,
+  awaitedGroups,
   dependenciesOf,
   DependencyCondition,
   deploymentActive,
@@ -158,8 +159,7 @@ function withDependencies(copies: GroupCopies, allocs: Allocation[]): Allocation
       const key = jobKey(Namespace, id);
       const job = copies.view.get("jobs", key);
       if (Condition === DependencyCondition.complete || !job || job.Type.endsWith("batch")) return true;
-      const needed = job.TaskGroups.filter(({ Name, Count }) => Count > 0 && (!Group || Name === Group));
-      return needed.every(({ Name }) => isAvailable(key, Name));
+      return awaitedGroups({ Group }, job).every(({ Name }) => isAvailable(key, Name));
     }),
   );
   return kept.length === allocs.length ? kept : withDependencies(copies, kept);

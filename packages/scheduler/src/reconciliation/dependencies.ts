@@ -3,6 +3,7 @@ import {
   AllocClientStatus,
   type Allocation,
   AllocDesiredStatus,
+  awaitedGroups,
   type AwaitedJob,
   dependenciesOf,
   type Dependency,
@@ -141,9 +142,8 @@ export function unmetReason(view: ReadView, dependency: Dependency, dependent?: 
   if (!job) return "the job is not registered";
   if (isPeriodic(job) || isParameterized(job)) return "the job itself runs nothing: only its launches do";
   if (job.Stop && Condition !== DependencyCondition.complete) return "the job is stopped";
-  const named = job.TaskGroups.filter(({ Name }) => Group === "" || Name === Group);
-  if (named.length === 0) return `the job has no group "${Group}"`;
-  const groups = named.filter(({ Count }) => Count > 0);
+  if (Group !== "" && !findGroup(job, Group)) return `the job has no group "${Group}"`;
+  const groups = awaitedGroups(dependency, job);
   if (groups.length === 0) return "its count is 0";
   const allocs = view.byIndex("allocations", "byJob", key).filter((alloc) => alloc.Job.CreateIndex === job.CreateIndex);
   const version = versionBeforeStop(view, job, allocs);

@@ -7,6 +7,7 @@ import { NS_PER_MS } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
+  awaitedGroups,
   type AwaitedJob,
   dependenciesOf,
   type Dependency,
@@ -84,9 +85,7 @@ function expectedGroups(view: ReadView, { Namespace, Job: id, Group, Condition }
   const job = view.get("jobs", jobKey(Namespace, id));
   if (!job || job.Stop || job.Status === JobStatus.dead || !needsEvaluation(job)) return [];
   if (Condition === DependencyCondition.complete) return [];
-  return job.TaskGroups.filter(({ Name, Count }) => Count > 0 && (Group === "" || Name === Group)).map(
-    ({ Name }) => Name,
-  );
+  return awaitedGroups({ Group }, job).map(({ Name }) => Name);
 }
 
 function hasFinished(alloc: Allocation): boolean {

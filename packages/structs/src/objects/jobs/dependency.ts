@@ -76,6 +76,12 @@ export function dependenciesOf(job: Dependent, groupName: string): readonly Depe
   return job.DependsOn ? [...job.DependsOn, ...own] : own;
 }
 
+/** The groups of the dependency's job that it names, without those that have no copies. */
+export const awaitedGroups = <G extends { readonly Name: string; readonly Count: number }>(
+  { Group }: Pick<Dependency, "Group">,
+  { TaskGroups }: { readonly TaskGroups: readonly G[] },
+): G[] => TaskGroups.filter(({ Name, Count }) => Count > 0 && (Group === "" || Name === Group));
+
 export function hasDependencies(job: Dependent): boolean {
   return Boolean(job.DependsOn?.length) || job.TaskGroups.some(({ DependsOn }) => Boolean(DependsOn?.length));
 }
