@@ -8,7 +8,7 @@ test("a slow pull outlasts its request, and only a new attempt pulls again", asy
   const clock = new ManualClock();
   const pulls: { resolve: (image: object) => void; reject: (error: Error) => void }[] = [];
   const pullImage = () => new Promise((resolve, reject) => void pulls.push({ resolve, reject }));
-  const node = new ImagePulls({ pullImage }, clock);
+  const node = new ImagePulls(new Map([["docker", { pullImage }]]), clock);
   const ask = async (Attempt: string) => {
     const readBody = () => Promise.resolve(Buffer.from(JSON.stringify({ Image: "app", Policy: "always", Attempt })));
     return JSON.parse(String((await node.serve({ readBody })).body));
@@ -29,7 +29,7 @@ test("a pull is aborted when its request is not repeated, and begins again for a
   const clock = new ManualClock();
   const signals: AbortSignal[] = [];
   const pullImage = (_pull, signal: AbortSignal) => new Promise(() => void signals.push(signal));
-  const node = new ImagePulls({ pullImage }, clock);
+  const node = new ImagePulls(new Map([["docker", { pullImage }]]), clock);
   const readBody = () => Promise.resolve(Buffer.from(JSON.stringify({ Image: "app", Attempt: "a" })));
   const ask = () => node.serve({ readBody, signal: AbortSignal.abort() });
   for (let count = 0; count < 3; count++) {
@@ -40,4 +40,15 @@ test("a pull is aborted when its request is not repeated, and begins again for a
   await clock.advance(5000);
   await ask();
   expect(signals.map(({ aborted }) => aborted)).toEqual([true, false]);
+});
+
+test.each([
+  [undefined, { Status: "present", Image: { ID: "of docker" } }],
+  ["podman", { Status: "present", Image: { ID: "of podman" } }],
+  ["exec", { Status: "failed", Error: "the node has no exec driver" }],
+])("a request with the driver %s gets %j", async (Driver, expected) => {
+  const driverOf = (name: string) => [name, { pullImage: () => Promise.resolve({ ID: `of ${name}` }) }] as const;
+  const node = new ImagePulls(new Map(["docker", "podman"].map(driverOf)), new ManualClock());
+  const readBody = () => Promise.resolve(Buffer.from(JSON.stringify({ Image: "app", Driver })));
+  expect(JSON.parse(String((await node.serve({ readBody })).body))).toEqual(expected);
 });

@@ -25,6 +25,9 @@ const PULLS_MAX = 200;
 
 type Outcome = Pick<NodeImage, "Status"> & Partial<NodeImage>;
 
+/** By name. */
+type PullDrivers = Pick<ReadonlyMap<string, Pick<Driver, "pullImage">>, "get">;
+
 interface Pull {
   readonly outcome: Promise<Outcome>;
   readonly abandoned: AbortController;
@@ -35,12 +38,12 @@ interface Pull {
 
 /** The pulls for releases. One goes on while its request is repeated, and a repeated request gets its outcome. */
 export class ImagePulls {
-  readonly #driver: Pick<Driver, "pullImage"> | undefined;
+  readonly #drivers: PullDrivers;
   readonly #clock: Clock;
   readonly #pulls = new Map<string, Pull>();
 
-  constructor(driver: Pick<Driver, "pullImage"> | undefined, clock: Clock) {
-    this.#driver = driver;
+  constructor(drivers: PullDrivers, clock: Clock) {
+    this.#drivers = drivers;
     this.#clock = clock;
   }
 
@@ -80,8 +83,10 @@ export class ImagePulls {
 
   async #pull(pull: ImagePull, signal: AbortSignal): Promise<Outcome> {
     try {
-      if (!this.#driver?.pullImage) throw new Error("the node has no docker driver");
-      return { Status: "present", Image: await this.#driver.pullImage(pull, signal) };
+      const name = pull.Driver || "docker";
+      const driver = this.#drivers.get(name);
+      if (!driver?.pullImage) throw new Error(`the node has no ${name} driver`);
+      return { Status: "present", Image: await driver.pullImage(pull, signal) };
     } catch (error) {
       return { Status: "failed", Error: errorMessage(error) };
     }

@@ -26,14 +26,9 @@ import {
 } from "../container/containers.js";
 import { groupHostname, writeHostsFile } from "../container/hosts-file.js";
 import { inspectImage } from "../container/image-details.js";
-import {
-  type CredentialSources,
-  findCredentials,
-  type ImageRequest,
-  type Images,
-  rightsOf,
-} from "../container/images.js";
+import { type CredentialSources, findCredentials, type Images, rightsOf } from "../container/images.js";
 import { findLoadedImage, loadArchive, loadedImageId } from "../container/loaded-images.js";
+import { pullForRelease, type PullSettings, taskConfigOf } from "../container/release-images.js";
 import { tenantOf } from "../container/tenants.js";
 import type {
   Attach,
@@ -53,7 +48,6 @@ import { hasInit, startsPostgres } from "./default-init.js";
 import { copyToVolumes } from "./image-volumes.js";
 import { findKeptImage, keepImage, withKeptVolumes } from "./kept-state.js";
 import { assertEngineSupports } from "./podman-service.js";
-import { pullForRelease } from "./release-images.js";
 import { exitFromEvents } from "./removed-containers.js";
 import { createSandbox } from "./sandbox.js";
 import { DOCKER_TASK_FIELDS } from "./task-fields.js";
@@ -212,7 +206,8 @@ export class DockerDriver implements Driver {
   }
 
   async pullImage(pull: ImagePull, signal: AbortSignal): Promise<ImageReport> {
-    return await pullForRelease(await this.#host.connect(), pull, await this.#pullSettings(pull.Image), signal);
+    const findSettings = (): Promise<PullSettings> => this.#pullSettings(pull.Image, taskConfigOf(pull));
+    return await pullForRelease(await this.#host.connect(), pull, findSettings, signal);
   }
 
   async createSandbox(request: SandboxRequest): Promise<{ id: string; pid: number }> {
@@ -301,10 +296,7 @@ export class DockerDriver implements Driver {
   }
 
   /** `reader` has the task's own settings, which override the node's. */
-  async #pullSettings(
-    image: string,
-    reader = new ConfigReader({}),
-  ): Promise<Pick<ImageRequest, "timeoutMs" | "activityTimeoutMs" | "credentials">> {
+  async #pullSettings(image: string, reader: ConfigReader): Promise<PullSettings> {
     const { pullTimeoutMs, pullActivityTimeoutMs: activityTimeoutMs } = this.#options;
     return {
       timeoutMs: reader.durationMs("image_pull_timeout") ?? pullTimeoutMs,

@@ -1,5 +1,5 @@
 import { errorMessage } from "@steppe/shared";
-import { FAILED_SOCKETS_ATTRIBUTE, isStoredImage } from "@steppe/structs";
+import { FAILED_SOCKETS_ATTRIBUTE, type ImagePull, type ImageReport, isStoredImage } from "@steppe/structs";
 
 import { ConfigReader } from "../config/config-reader.js";
 import { assertFields } from "../config/fields.js";
@@ -17,6 +17,7 @@ import {
   rightsOf,
 } from "../container/images.js";
 import { findLoadedImage, loadArchive } from "../container/loaded-images.js";
+import { pullForRelease, type PullSettings, taskConfigOf } from "../container/release-images.js";
 import type { Driver, DriverFingerprint, HandleState, ImageStore, TaskConfig, TaskHandle } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { type Engine, type EngineVersion, isPodman } from "../engine/engine.js";
@@ -132,6 +133,13 @@ export class PodmanDriver implements Driver {
     return await host.recover((await host.connectWithRetries()).engine, state, task, {});
   }
 
+  async pullImage(pull: ImagePull, signal: AbortSignal): Promise<ImageReport> {
+    const reader = taskConfigOf(pull);
+    const connection = await this.#hostOf(reader).connect();
+    const wanted = platformOf(reader).length > 0 ? { ...pull, Policy: "always" } : pull;
+    return await pullForRelease(connection, wanted, () => this.#pullSettings(pull.Image, reader), signal);
+  }
+
   async sweep(isLive: (allocationId: string) => boolean): Promise<void> {
     if (this.#options.enabled) await Promise.all([...this.#hosts.values()].map((host) => host.sweep(isLive)));
   }
@@ -169,26 +177,36 @@ export class PodmanDriver implements Driver {
 
   async #pull(engine: Engine, images: Images, image: string, task: TaskConfig): Promise<string> {
     const reader = new ConfigReader(task.config);
-    const [auth] = reader.blocks("auth");
-    const fields = Object.entries({ OS: "os", Arch: "arch", Variant: "variant" });
-    const platform = fields.map(([key, field]) => [key, reader.string(field)] as const).filter(([, value]) => value);
-    // Without the parameter, Podman follows the node's registries.conf.
-    const skipsVerification = auth?.string("tls_verify") === "false";
     // The node may have the image for another platform under the same name.
-    const forcePull = reader.boolean("force_pull") || platform.length > 0;
+    const forcePull = reader.boolean("force_pull") || platformOf(reader).length > 0;
     const loaded = forcePull ? undefined : await findLoadedImage(engine, task, image);
     if (loaded !== undefined) return loaded;
     return await images.ensure({
+      ...(await this.#pullSettings(image, reader)),
       image,
       allocationId: task.allocationId,
       forcePull,
-      timeoutMs: reader.durationMs("image_pull_timeout") ?? DEFAULT_PULL_TIMEOUT_MS,
-      credentials: await findCredentials(image, reader, this.#options),
       ...rightsOf(reader, task),
       softFail: reader.boolean("auth_soft_fail"),
-      libpod: { ...Object.fromEntries(platform), ...(skipsVerification && { tlsVerify: "false" }) },
       notify: task.notify,
       signal: task.abort,
     });
   }
+
+  async #pullSettings(image: string, reader: ConfigReader): Promise<PullSettings> {
+    const [auth] = reader.blocks("auth");
+    // Without the parameter, Podman follows the node's registries.conf.
+    const skipsVerification = auth?.string("tls_verify") === "false";
+    return {
+      timeoutMs: reader.durationMs("image_pull_timeout") ?? DEFAULT_PULL_TIMEOUT_MS,
+      credentials: await findCredentials(image, reader, this.#options),
+      libpod: { ...Object.fromEntries(platformOf(reader)), ...(skipsVerification && { tlsVerify: "false" }) },
+    };
+  }
 }
+
+/** The parameters of a pull for the platform that the task names, if it does. */
+const platformOf = (reader: ConfigReader): (readonly [string, string])[] =>
+  Object.entries({ OS: "os", Arch: "arch", Variant: "variant" })
+    .map(([key, field]) => [key, reader.string(field)] as const)
+    .filter(([, value]) => value);

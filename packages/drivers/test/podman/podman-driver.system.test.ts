@@ -61,6 +61,26 @@ unlessMissing(missingForEngines).describe("the podman driver", () => {
     return (await readFile(task.logs.stdoutPath, "utf8")).trim();
   }
 
+  test.each(["podman", "docker"])("%s pulls ahead with a task's timeout and its own login", async (name) => {
+    const config = { plugin: { docker: { config: { endpoint: engines.endpoint("docker") } } } };
+    const puller = name === "podman" ? driver() : createDockerDriver({ ...common, config });
+    const Login = { Username: engines.credentials.username, Password: engines.credentials.password };
+    const wanted = {
+      Image: engines.image,
+      Digests: [],
+      Policy: "always",
+      Namespace: "default",
+      IsOwnLogin: true,
+      Login,
+    };
+    const pull = (more = {}) => puller.pullImage({ ...wanted, ...more }, new AbortController().signal);
+    expect(await pull()).toMatchObject({ IsPulled: true });
+    const refused = { Login: { ...Login, Password: "expired" } };
+    await expect(pull(refused)).rejects.toThrow(engines.image);
+    expect(await pull({ ...refused, Policy: "missing" })).toMatchObject({ IsPulled: false });
+    await expect(pull({ Config: { image_pull_timeout: "1ms" } })).rejects.toThrow("longer than 0.001s");
+  });
+
   test("is offered where Podman answers, and not on Docker's engine", async () => {
     const { healthy, attributes } = await driver().fingerprint();
     expect(healthy).toBe(true);

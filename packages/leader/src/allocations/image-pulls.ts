@@ -1,15 +1,33 @@
 // What a node has to pull before a task moves to it.
 import { resolveTarget } from "@steppe/scheduler";
 import { registryLoginOf } from "@steppe/server-context";
-import { type ImagePull, type Job, type Node, resolveServiceName, type Task, type TaskGroup } from "@steppe/structs";
+import { NS_PER_MS, parseDuration } from "@steppe/shared";
+import {
+  hasNodeFeature,
+  type ImagePull,
+  type Job,
+  type Node,
+  type NodeImage,
+  resolveServiceName,
+  runsContainers,
+  type Task,
+  TASK_PULL_FEATURE,
+  type TaskGroup,
+} from "@steppe/structs";
 
 export const IMAGE_PULL_PATH = "/v1/client/image-pull";
 const VARIABLE = /\$\{([^}]*)\}/g;
+const PODMAN_ARCHIVE = /^(oci|docker)-archive:/;
+const PULL_MS_MAX = 30 * 60_000;
+/** The node's own timeout is to come first, because its error says more. */
+const TIMEOUT_MARGIN_MS = 60_000;
 
 export type LoginSource = Parameters<typeof registryLoginOf>[0];
+export type WantedImage = Omit<ImagePull, "Attempt">;
 
-/** The node agents pull ahead only with this driver. */
-export const usesDocker = ({ Driver }: Task): boolean => Driver === "docker";
+/** A node of 0.2.0 lacks the route, and one of 0.3.0 would pull with Docker whatever driver the request names. */
+export const canPullAhead = (node: Node | undefined, { Driver }: Pick<Task, "Driver">): boolean =>
+  hasNodeFeature(node, Driver === "docker" ? "like_compose" : TASK_PULL_FEATURE);
 
 /**
  * The request for a pull like the one that the task makes. Undefined if only the task can get its image: it comes from
@@ -20,23 +38,50 @@ export function imagePullOf(
   Namespace: string,
   task: Task,
   resolve: (text: string) => string = (text) => text,
-): Omit<ImagePull, "Attempt"> | undefined {
+): WantedImage | undefined {
+  const { Driver } = task;
   const { image, image_digests: digests = [], auth, auth_soft_fail: softFail, force_pull, load } = task.Config ?? {};
-  if (!usesDocker(task) || typeof image !== "string" || load || softFail) return undefined;
-  const [block] = [auth].flat() as ({ username?: string; password?: string } | null | undefined)[];
-  const texts = [image, block?.username ?? "", block?.password ?? ""].map((text) => resolve(String(text)));
-  if (texts.some((text) => text.includes("${"))) return undefined;
+  if (!runsContainers(Driver) || typeof image !== "string" || load || softFail) return undefined;
+  const [block] = [auth].flat() as (Record<string, unknown> | null | undefined)[];
+  const textOf = (value: unknown): string =>
+    typeof value === "number" || typeof value === "boolean"
+      ? String(value)
+      : resolve(typeof value === "string" ? value : "");
+  const { socket, os, arch, variant, image_pull_timeout: timeout } = task.Config ?? {};
+  const fields = Driver === "podman" ? { socket, os, arch, variant, tls_verify: block?.["tls_verify"] } : {};
+  const settings = Object.entries(fields).map(([field, value]) => [field, textOf(value)] as const);
+  const texts = [image, block?.["username"], block?.["password"]].map(textOf);
+  if ([...texts, ...settings.flat()].some((text) => text.includes("${"))) return undefined;
   const [name = "", Username = "", Password = ""] = texts;
+  if (Driver === "podman" && PODMAN_ARCHIVE.test(name)) return undefined;
+  // A timeout that only the task knows is no reason to omit the pull.
+  const duration = typeof timeout === "number" ? `${timeout}ns` : textOf(timeout);
+  if (parseDuration(duration) !== undefined) settings.push(["image_pull_timeout", duration]);
   const Image = name.replace(/^(docker|https?):\/\//, "");
+  const IsOwnLogin = Boolean(Username || Password);
   return {
     Image,
     Digests: digests as string[],
     Policy: force_pull === true ? "always" : "missing",
-    Login: Username || Password ? { Username, Password } : registryLoginOf(context, Namespace, Image),
+    Login: IsOwnLogin ? { Username, Password } : registryLoginOf(context, Namespace, Image),
+    IsOwnLogin,
+    Driver,
+    Config: Object.fromEntries(settings.filter(([, text]) => text !== "")),
     Namespace,
     NamespaceIndex: context.state.get("namespaces", Namespace)?.CreateIndex ?? 0,
   };
 }
+
+/** How long the leader waits for a pull. */
+export const pullLimitMs = ({ Config }: WantedImage): number =>
+  Math.max(PULL_MS_MAX, (parseDuration(Config?.["image_pull_timeout"] ?? "") ?? 0) / NS_PER_MS + TIMEOUT_MARGIN_MS);
+
+/**
+ * Why the task could not start after a pull that has ended, if it could not. A node falls back on an image that was
+ * built or loaded there, with a warning, which a task with `force_pull` does not.
+ */
+export const pullFailureOf = ({ Status, Error: reason = "", Image }: Partial<NodeImage>): string | undefined =>
+  Status === "present" ? Image?.Warning || undefined : reason;
 
 /** Replaces the variables that the job and the node define. Those that exist only in a running task stay. */
 export function resolveOn(node: Node, scope: { job: Job; group: TaskGroup; task: Task }, text: string): string {

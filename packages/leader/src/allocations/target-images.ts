@@ -9,12 +9,22 @@ import {
   type ImagePull,
   type Node,
   type NodeImage,
+  runsContainers,
   terminalStatus,
 } from "@steppe/structs";
 
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
-import { IMAGE_PULL_PATH, imagePullOf, type LoginSource, resolveOn, usesDocker } from "./image-pulls.js";
+import {
+  canPullAhead,
+  IMAGE_PULL_PATH,
+  imagePullOf,
+  type LoginSource,
+  pullFailureOf,
+  pullLimitMs,
+  resolveOn,
+  type WantedImage,
+} from "./image-pulls.js";
 
 /** How many nodes pull at once. Each pulls one image at a time. */
 const NODES_MAX = 8;
@@ -23,7 +33,6 @@ const CALL_TIMEOUT_MS = 15_000;
 const POLL_MS = 500;
 /** Long enough for a restart of the node's agent. */
 const SILENCE_MS_MAX = 60_000;
-const PULL_MS_MAX = 30 * 60_000;
 const FAILURE_LENGTH_MAX = 500;
 
 export type PullContext = LeaderContext & LoginSource & Pick<ServerContext, "nodeAgents">;
@@ -76,9 +85,9 @@ export class TargetImages implements Reconciler {
   readinessOf(alloc: Allocation, target: Node): Readiness {
     const known = this.#moves.get(alloc.ID);
     if (known) return known.readiness;
+    const hasImages = findGroup(alloc.Job, alloc.TaskGroup)?.Tasks.some(({ Driver }) => runsContainers(Driver));
     // A node of 0.2.0 cannot pull ahead.
-    if (!findGroup(alloc.Job, alloc.TaskGroup)?.Tasks.some(usesDocker) || !hasNodeFeature(target, "like_compose"))
-      return "ready";
+    if (!hasImages || !hasNodeFeature(target, "like_compose")) return "ready";
     this.#moves.set(alloc.ID, { nodeID: target.ID, readiness: "pulling" });
     this.#queue?.enqueue(target.ID);
     return "pulling";
@@ -90,7 +99,7 @@ export class TargetImages implements Reconciler {
     const isWanted = (): boolean => !signal.aborted && moves.some(([id, move]) => this.#moves.get(id) === move);
     /** By request, so that the copies of a group share one pull. */
     const failures = new Map<string, string | undefined>();
-    const pullOnce = async (pull: Omit<ImagePull, "Attempt">): Promise<string | undefined> => {
+    const pullOnce = async (pull: WantedImage): Promise<string | undefined> => {
       const key = JSON.stringify(pull);
       if (!failures.has(key)) failures.set(key, await this.#pull(nodeID, { ...pull, Attempt }, isWanted, signal));
       return failures.get(key);
@@ -102,7 +111,7 @@ export class TargetImages implements Reconciler {
   async #prepare(
     allocID: string,
     nodeID: string,
-    pullOnce: (pull: Omit<ImagePull, "Attempt">) => Promise<string | undefined>,
+    pullOnce: (pull: WantedImage) => Promise<string | undefined>,
   ): Promise<Readiness> {
     const { state } = this.#context;
     const [alloc, node] = [state.get("allocations", allocID), state.get("nodes", nodeID)];
@@ -113,8 +122,11 @@ export class TargetImages implements Reconciler {
     for (const task of group.Tasks) {
       const resolve = (text: string): string => resolveOn(node, { job: alloc.Job, group, task }, text);
       const pull = imagePullOf(this.#context, alloc.Namespace, task, resolve);
-      const reason = pull && (await pullOnce(pull));
-      if (pull && reason !== undefined)
+      if (!pull) continue;
+      const reason = canPullAhead(node, task)
+        ? await pullOnce(pull)
+        : `its agent is too old to pull it for ${task.Driver}`;
+      if (reason !== undefined)
         return { failure: `the new node cannot get ${pull.Image}: ${reason}`.slice(0, FAILURE_LENGTH_MAX) };
     }
     return "ready";
@@ -135,12 +147,12 @@ export class TargetImages implements Reconciler {
       const call = { url: IMAGE_PULL_PATH, body, timeoutMs: CALL_TIMEOUT_MS, signal };
       const response = node && (await callNode(this.#context, node, call).catch(() => undefined));
       if (response?.status === 200) {
-        const { Status, Error: reason = "" } = JSON.parse(response.text) as Partial<NodeImage>;
-        if (Status !== "pulling") return Status === "present" ? undefined : reason;
+        const outcome = JSON.parse(response.text) as Partial<NodeImage>;
+        if (outcome.Status !== "pulling") return pullFailureOf(outcome);
         heardMs = clock.monotonicMs();
       }
       if (clock.monotonicMs() - heardMs >= SILENCE_MS_MAX) return "its agent does not respond";
-      if (clock.monotonicMs() - beganMs >= PULL_MS_MAX) return "the pull takes too long";
+      if (clock.monotonicMs() - beganMs >= pullLimitMs(body)) return "the pull takes too long";
     }
     return "the move was cancelled";
   }

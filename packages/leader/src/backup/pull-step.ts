@@ -10,7 +10,7 @@ import {
   type Task,
 } from "@steppe/structs";
 
-import { IMAGE_PULL_PATH, imagePullOf } from "../allocations/image-pulls.js";
+import { canPullAhead, IMAGE_PULL_PATH, imagePullOf, pullFailureOf, pullLimitMs } from "../allocations/image-pulls.js";
 import { errors } from "./errors.js";
 import { requestOfNode } from "./node-work.js";
 import { sourcesOf, type StepResult, volumeOf } from "./operation.js";
@@ -18,7 +18,6 @@ import { pollUntil, type StepRun } from "./step-run.js";
 import { isNodeSilent, usersOf } from "./switching-steps.js";
 import { nodeNameOf, volumeMoveOf } from "./volume-sets.js";
 
-const PULL_MS_MAX = 30 * 60_000;
 /** The service is down meanwhile, and the task pulls its image anyway. */
 const PULL_AFTER_LOSS_MS_MAX = 120_000;
 const OTHER_NODES_MAX = 3;
@@ -38,7 +37,7 @@ export async function pullImages(run: StepRun): Promise<StepResult> {
   const [nodeID = ""] = targets;
   const moving = usersOf(run).filter(({ NodeID }) => !targets.has(NodeID) && !isNodeSilent(state, NodeID));
   const tasks = moving.flatMap(({ Job, TaskGroup }) => findGroup(Job, TaskGroup)?.Tasks ?? []);
-  for await (const { image, reason = "it takes too long" } of missingImages(run, nodeID, tasks, PULL_MS_MAX))
+  for await (const { image, reason = "it takes too long" } of missingImages(run, nodeID, tasks))
     throw errors.imageMissing({ node: nodeNameOf(state, nodeID), image, reason });
   const lost = sourcesOf(state, Operation).filter(({ NodeID }) => !targets.has(NodeID) && isNodeSilent(state, NodeID));
   await pullAfterLoss(run, nodeID, lost);
@@ -88,19 +87,20 @@ async function* missingImages(
   run: StepRun,
   nodeID: string,
   tasks: readonly Task[],
-  limitMs: number,
+  limitMs?: number,
 ): AsyncGenerator<MissingImage> {
   const { context, row } = run;
   for (const task of new Set(tasks)) {
     const wanted = imagePullOf(context, row.Namespace, task);
-    if (!wanted) continue;
+    // An older node would pull a `podman` task's image with Docker.
+    if (!wanted || (task.Driver !== "docker" && !canPullAhead(context.state.get("nodes", nodeID), task))) continue;
     const image = wanted.Image;
     run.report(`Pulling ${image}`);
     const body = { ...wanted, Attempt: row.Operation.ID };
     const request = (): Promise<Partial<NodeImage>> =>
       requestOfNode(context, nodeID, { url: IMAGE_PULL_PATH, body }, run);
-    const pull = await pollUntil(run, limitMs, request, ({ Status }) => Status !== "pulling");
-    if (pull.Status === "failed") yield { image, reason: pull.Error ?? "" };
-    else if (pull.Status === "pulling") yield { image, reason: undefined };
+    const pull = await pollUntil(run, limitMs ?? pullLimitMs(wanted), request, ({ Status }) => Status !== "pulling");
+    if (pull.Status === "pulling") yield { image, reason: undefined };
+    else if (pull.Status === "failed" || pull.Image?.Warning) yield { image, reason: pullFailureOf(pull) };
   }
 }

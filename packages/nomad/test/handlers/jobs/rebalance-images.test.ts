@@ -5,7 +5,7 @@ import { uuid } from "../fixture.js";
 import { A, B, BeatingCluster, C, jobOf } from "../nodes/beating-cluster.js";
 import { addWorker } from "../scheduling.js";
 
-const Drivers = { docker: { Detected: true, Healthy: true } };
+const Drivers = { docker: { Detected: true, Healthy: true }, podman: { Detected: true, Healthy: true } };
 const Resources = { CPU: 10, MemoryMB: 10 };
 
 let cluster: BeatingCluster;
@@ -166,4 +166,27 @@ test("the copy also stays while an older server is a member, which gets no unkno
   statuses[B] = "failed";
   await move(ids);
   expect([nodes(), marksOf(ids[0]).MoveTo, marksOf(ids[0]).MoveFailure]).toEqual([[A], "", undefined]);
+});
+
+test("a podman task's image is pulled with that driver", async () => {
+  const ids = await start({ task: { Driver: "podman" } });
+  statuses[B] = "failed";
+  await move(ids);
+  expect([nodes(), pulls]).toMatchObject([[A], [{ Driver: "podman", Image: "app:1" }]]);
+});
+
+test("a node that would pull a podman task's image with Docker gets neither the request nor the copy", async () => {
+  const Attributes = { "kernel.name": "linux", "steppe.features": "like_compose" };
+  const ids = await start({ task: { Driver: "podman" }, target: { Attributes } });
+  await move(ids);
+  expect([nodes(), pulls]).toEqual([[A], []]);
+  expect(marksOf(ids[0]).MoveFailure).toContain("too old to pull it for podman");
+});
+
+test("the node gets the task's image_pull_timeout, and the leader waits as long", async () => {
+  const ids = await start({ task: { Config: { image: "app:1", image_pull_timeout: "1h" } } });
+  statuses[B] = "pulling";
+  await move(ids);
+  await cluster.pass(1830);
+  expect([marksOf(ids[0]).MoveTo, pulls[0].Config]).toEqual([B, { image_pull_timeout: "1h" }]);
 });

@@ -1,7 +1,7 @@
 import type { Static } from "@sinclair/typebox";
 
 import { ConstraintSchema } from "../../objects/constraint.js";
-import { always, bool, duration, int, list, omit, ptr, secret, str, struct } from "../../schema/builders.js";
+import { always, bool, duration, int, list, map, omit, ptr, secret, str, struct } from "../../schema/builders.js";
 
 export const PULL_POLICIES = ["missing", "always", "never"];
 
@@ -26,6 +26,12 @@ export const ImagePullSchema = struct("ImagePull", {
   Namespace: omit(str()),
   NamespaceIndex: omit(int()),
   Login: omit(ptr(RegistryLoginSchema)),
+  /** Whether `Login` is from a task's `auth` block. A node of 0.3.0 ignores this and what follows. */
+  IsOwnLogin: omit(bool()),
+  /** Empty for `docker`. */
+  Driver: omit(str()),
+  /** The fields of a task's `config` that affect its pull, with `tls_verify` of its `auth` block. */
+  Config: omit(map(str())),
 });
 export interface ImagePull extends Static<typeof ImagePullSchema> {}
 

@@ -118,6 +118,8 @@ export const HEARTBEAT_INTERVAL_FEATURE = "heartbeat_interval";
 export const PORT_FORWARD_FEATURE = "port_forward";
 /** The feature of a node agent that follows a job's `QuotesEnvValues`. */
 const ENV_QUOTING_FEATURE = "env_quoting";
+/** The feature of a node agent that follows the `Driver` and the `Config` of an `ImagePull`. */
+export const TASK_PULL_FEATURE = "task_pull";
 
 /** The features that this version's node agent has. */
 export const NODE_FEATURES = [
@@ -125,6 +127,7 @@ export const NODE_FEATURES = [
   HEARTBEAT_INTERVAL_FEATURE,
   PORT_FORWARD_FEATURE,
   ENV_QUOTING_FEATURE,
+  TASK_PULL_FEATURE,
 ];
 
 export const hasNodeFeature = (node: Pick<Node, "Attributes"> | undefined, feature: string): boolean =>
