@@ -216,6 +216,17 @@ describe("node drain", () => {
   const unknown = { ...RUNNING, ClientStatus: "unknown" };
   const downAfterTwoLooks = ["ready", "ready", "down"].map(drained);
 
+  test("says once why a last copy keeps running", async () => {
+    const waiting = { ...RUNNING, DesiredTransition: { DrainWait: "the new node cannot get app:1: denied" } };
+    const nextCopy = inTurn<object>(waiting, waiting, stopped("complete"));
+    const { text } = await run(`node drain -monitor ${NODE_ID}`, {
+      "/v1/nodes": () => [NODE],
+      [`/v1/node/${NODE_ID}`]: inTurn<object>(draining("ready"), draining("ready"), drained("ready")),
+      [`/v1/node/${NODE_ID}/allocations`]: () => [nextCopy()],
+    });
+    expect(text.match(/keeps running because the new node cannot get app:1: denied/g)).toHaveLength(1);
+  });
+
   test.each([
     ["a copy that stops", [draining("ready"), drained("ready")], [RUNNING, stopped("complete")], DONE],
     ["a copy that is lost meanwhile", [draining("ready"), drained("down")], [RUNNING, stopped("lost")], UNREACHABLE],

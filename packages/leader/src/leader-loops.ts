@@ -28,6 +28,7 @@ import type { LeaderContext } from "./loops/leader-context.js";
 import type { LeaderLoop, LoopStatus } from "./loops/leader-loop.js";
 import { LoopRunner } from "./loops/loop-runner.js";
 import { DisconnectedNodes } from "./nodes/disconnected-nodes.js";
+import { DrainTargets } from "./nodes/drain-targets.js";
 import { Drainer } from "./nodes/drainer.js";
 import { FailedEngines } from "./nodes/failed-engines.js";
 import { Heartbeats, type MachineProbe } from "./nodes/heartbeats.js";
@@ -96,7 +97,8 @@ export class LeaderLoops {
     this.heartbeats = new Heartbeats(context, { failoverTTLMs, machines });
     this.deploymentWatcher = new DeploymentWatcher(context, this.#dryRuns, this.heartbeats);
     const targetImages = new TargetImages(context);
-    this.drainer = new Drainer(context, this.applier, turns, targetImages);
+    const drainTargets = new DrainTargets(context, targetImages);
+    this.drainer = new Drainer(context, this.applier, turns, targetImages, drainTargets);
     this.shutdowns = new NodeShutdowns(context);
     this.periodic = new PeriodicDispatcher(context);
     this.garbageCollector = new GarbageCollector(context, options.garbage, options.history);
@@ -118,6 +120,7 @@ export class LeaderLoops {
       this.deploymentWatcher,
       new ReleaseWatcher(context, this.heartbeats),
       targetImages,
+      drainTargets,
       this.drainer,
       new RestartCoordinator(context, turns),
       this.periodic,

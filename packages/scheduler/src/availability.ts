@@ -154,6 +154,12 @@ export class DisruptionBudget {
     return availability(alloc, this.#job.JobModifyIndex) === "down";
   }
 
+  /** Whether the allocation may serve, while no other copy is known to, except canaries. */
+  isLastToServe(alloc: Allocation): boolean {
+    const { serving } = this.#copies;
+    return !this.isDown(alloc) && serving.size === Number(serving.has(alloc.ID));
+  }
+
   /** Counts the allocation as disrupted, unless `maxParallel` copies are unavailable already. */
   take(alloc: Allocation, maxParallel: number): boolean {
     const own = this.#isApart(alloc) ? this.#canaries : this.#copies;

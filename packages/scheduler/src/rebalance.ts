@@ -32,12 +32,15 @@ const NODES_PER_SLICE = 128;
 const LOAD_GAIN_MIN = 0.05;
 const EPSILON = 1e-9;
 
+type DrainFilter = (alloc: Allocation, node: Node) => boolean;
+
 /** The plan so far. All jobs share `usage`, so that they do not all choose the same empty node. */
 interface Planning {
   readonly plan: RebalancePlan;
   readonly usage: UsageMap;
   /** Whether the allocations cannot run where they are, even if their nodes meet their constraints. */
   readonly mustLeave: boolean;
+  readonly drainAccepts: DrainFilter | undefined;
   checks: number;
 }
 
@@ -46,22 +49,24 @@ interface Planning {
  * only to a node that is strictly better, and the most crowded nodes go first, so that as few as possible move.
  *
  * @param stuck if given, only these allocations move. They cannot run on their nodes, so they wait for nothing.
+ * @param drainAccepts if given, `stuck` is drained, whatever storage it leaves behind, to the nodes that this accepts.
  */
 export function* planRebalance(
   view: ReadView,
   jobs: Iterable<Job>,
   random: Random,
   stuck?: ReadonlySet<string>,
+  drainAccepts?: DrainFilter,
 ): Generator<void, RebalancePlan> {
   const cache = new SchedulerCache();
   const plan: RebalancePlan = { Moves: [], Skipped: [], Incomplete: false };
-  const planning = { plan, usage: new UsageMap(view, undefined, cache.usages), mustLeave: Boolean(stuck), checks: 0 };
+  const usage = new UsageMap(view, undefined, cache.usages);
+  const planning = { plan, usage, mustLeave: Boolean(stuck), drainAccepts, checks: 0 };
   for (const job of jobs) {
     const key = jobKey(job.Namespace, job.ID);
     const allocs = view.byIndex("allocations", "byJob", key).filter((alloc) => !terminalStatus(alloc));
     const placements = new JobPlacements(view);
     for (const { TaskGroup, NodeID } of allocs) placements.add(TaskGroup, NodeID);
-    const { usage } = planning;
     const volumes = new VolumeUsage(view, job, (alloc) => usage.stops(alloc));
     const settings = placementSettings(view, job, view.get("schedulerConfig", SCHEDULER_CONFIG_KEY));
     const nodeSet = yield* cache.nodeSets.load(view, job, random);
@@ -83,7 +88,7 @@ export function* planRebalance(
       const Reason = stuck ? storageOnNode(group) : reasonToSkip(view, job, group, own);
       // An ineligible node is the business of a drain.
       const movable = stuck ? own : own.filter(({ NodeID }) => nodeSet.positions.has(NodeID));
-      if (Reason === undefined) yield* planGroup(planning, scope, group, movable);
+      if (Reason === undefined || drainAccepts) yield* planGroup(planning, scope, group, movable);
       else plan.Skipped.push({ Namespace: job.Namespace, JobID: job.ID, TaskGroup: group.Name, Reason });
       if (plan.Incomplete) return plan;
     }
@@ -159,13 +164,16 @@ function mostCrowdedFirst(allocs: readonly Allocation[]): Allocation[] {
 const total = ({ antiAffinity, preference, load }: Assessment): number => antiAffinity + preference + load;
 
 function* bestNode(planning: Planning, placer: GroupPlacer, nodes: readonly Node[], alloc: Allocation) {
-  const rank = (one: Assessment): number =>
-    total(one) + (planning.mustLeave && placer.images.prefers(one.node.ID) ? IMAGE_WEIGHT : 0);
+  const { mustLeave, drainAccepts } = planning;
+  const imageRank = ({ ID }: Node): number => Number(placer.images.prefers(ID)) - Number(placer.images.avoids(ID));
+  const rank = (one: Assessment): number => total(one) + (mustLeave ? imageRank(one.node) * IMAGE_WEIGHT : 0);
   let best: Assessment | undefined;
   for (const node of nodes) {
     if (++planning.checks % NODES_PER_SLICE === 0) yield;
     // A pull that has failed may work by now, so it must not hide that a group's copies share one node.
-    const isExcluded = node.ID === alloc.NodeID || (planning.mustLeave && placer.images.avoids(node.ID));
+    // A drain asks such a node again.
+    const isAvoided = drainAccepts ? !drainAccepts(alloc, node) : mustLeave && placer.images.avoids(node.ID);
+    const isExcluded = node.ID === alloc.NodeID || isAvoided;
     const found = isExcluded ? undefined : placer.assess(node, nameIndex(alloc));
     if (found && (best === undefined || rank(found) > rank(best))) best = found;
   }

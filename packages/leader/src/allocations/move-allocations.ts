@@ -45,6 +45,13 @@ export function describeMoves(allocs: readonly Allocation[]): string[] {
       : [`start_first: ${overlapping.join(", ")} will stop when a replacement is healthy`]),
     ...(planned === 0 ? [] : [`a rebalance has ${planned} more to move`]),
     ...live
+      .filter(({ DesiredTransition: marks }) => marks?.DrainWait && !marks.Migrate)
+      .slice(0, FAILURES_SHOWN_MAX)
+      .map(
+        ({ Name, DesiredTransition: marks }) =>
+          `a drain keeps ${Name}, the last copy that serves, because ${marks?.DrainWait}`,
+      ),
+    ...live
       .filter(({ DesiredTransition: marks }) => marks?.MoveFailure && !marks.Migrate)
       .slice(0, FAILURES_SHOWN_MAX)
       .map(({ Name, DesiredTransition: marks }) => `the last rebalance of ${Name} has failed: ${marks?.MoveFailure}`),

@@ -7,6 +7,7 @@ import {
   findGroup,
   hasNodeFeature,
   type ImagePull,
+  type Job,
   type Node,
   type NodeImage,
   runsContainers,
@@ -40,7 +41,13 @@ export type PullContext = LeaderContext & LoginSource & Pick<ServerContext, "nod
 /** Whether a planned move can begin. */
 export type Readiness = "ready" | "pulling" | { readonly failure: string };
 
-interface Move {
+/** The moves of a drain are not in the state while they pull, so `observe` must not end them. */
+const drainKey = (allocID: string): string => `drain/${allocID}`;
+
+export interface Move {
+  readonly allocID: string;
+  /** The version that the replacement gets. */
+  readonly job: Job;
   readonly nodeID: string;
   readiness: Readiness;
 }
@@ -55,7 +62,7 @@ export class TargetImages implements Reconciler {
   readonly name = "target-images";
   readonly pace: Pace = { concurrency: NODES_MAX };
   readonly #context: PullContext;
-  /** By the ID of the allocation. */
+  /** By the ID of the allocation for a rebalance, and by `drainKey` for a drain. */
   readonly #moves = new Map<string, Move>();
   #queue: LoopQueue | undefined;
 
@@ -88,9 +95,23 @@ export class TargetImages implements Reconciler {
     const hasImages = findGroup(alloc.Job, alloc.TaskGroup)?.Tasks.some(({ Driver }) => runsContainers(Driver));
     // A node of 0.2.0 cannot pull ahead.
     if (!hasImages || !hasNodeFeature(target, "like_compose")) return "ready";
-    this.#moves.set(alloc.ID, { nodeID: target.ID, readiness: "pulling" });
-    this.#queue?.enqueue(target.ID);
-    return "pulling";
+    return this.#begin(alloc.ID, alloc.ID, alloc.Job, target.ID).readiness;
+  }
+
+  /** The caller polls the move's `readiness`, and ends it. */
+  beginForDrain(allocID: string, job: Job, nodeID: string): Move {
+    return this.#begin(drainKey(allocID), allocID, job, nodeID);
+  }
+
+  endForDrain(allocID: string): void {
+    this.#moves.delete(drainKey(allocID));
+  }
+
+  #begin(key: string, allocID: string, job: Job, nodeID: string): Move {
+    const move: Move = { allocID, job, nodeID, readiness: "pulling" };
+    this.#moves.set(key, move);
+    this.#queue?.enqueue(nodeID);
+    return move;
   }
 
   async reconcile([nodeID = ""]: readonly string[], { signal }: LoopRun): Promise<void> {
@@ -105,22 +126,21 @@ export class TargetImages implements Reconciler {
       return failures.get(key);
     };
     for (const [id, move] of moves)
-      if (this.#moves.get(id) === move) move.readiness = await this.#prepare(id, nodeID, pullOnce);
+      if (this.#moves.get(id) === move) move.readiness = await this.#prepare(move, pullOnce);
   }
 
   async #prepare(
-    allocID: string,
-    nodeID: string,
+    { allocID, job, nodeID }: Move,
     pullOnce: (pull: WantedImage) => Promise<string | undefined>,
   ): Promise<Readiness> {
     const { state } = this.#context;
     const [alloc, node] = [state.get("allocations", allocID), state.get("nodes", nodeID)];
-    const group = alloc && findGroup(alloc.Job, alloc.TaskGroup);
+    const group = alloc && findGroup(job, alloc.TaskGroup);
     // The caller of a rebalance chooses the target, and a pull sends it the namespace's login.
-    if (!alloc || !node || !group || !canRunOn(state, alloc, group, node))
+    if (!alloc || !node || !group || !canRunOn(state, { ...alloc, Job: job }, group, node))
       return { failure: "the new node does not suit its group" };
     for (const task of group.Tasks) {
-      const resolve = (text: string): string => resolveOn(node, { job: alloc.Job, group, task }, text);
+      const resolve = (text: string): string => resolveOn(node, { job, group, task }, text);
       const pull = imagePullOf(this.#context, alloc.Namespace, task, resolve);
       if (!pull) continue;
       const reason = canPullAhead(node, task)

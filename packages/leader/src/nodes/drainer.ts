@@ -33,6 +33,7 @@ import type { PlanApplier } from "../evaluations/plan-applier.js";
 import { scanAllocations } from "../loops/allocation-scan.js";
 import type { LeaderContext } from "../loops/leader-context.js";
 import { type LoopQueue, type LoopRun, type Pace, type Reconciler, TICK } from "../loops/leader-loop.js";
+import type { DrainTargets } from "./drain-targets.js";
 
 const CHECK_MS = 1000;
 const COALESCE_MS = 50;
@@ -46,12 +47,17 @@ interface Round {
   readonly budgets: Map<string, DisruptionBudget>;
   /** By job key. */
   readonly copies: Map<string, Allocation[]>;
+  /** The IDs of the last serving copies whose turn has come. */
+  readonly lastCopies: Set<string>;
 }
 
 /**
  * Empties draining nodes. Service allocations migrate a few at a time, as the group's `migrate` block allows; batch
  * allocations are left to finish; system allocations stop next, and CSI plugins in use last. At the deadline, the
  * remaining services migrate and batch work stops. The drain is complete when the node is empty.
+ *
+ * A group's last serving copy waits until a node that has room also has its images. The other copies do not: if their
+ * replacements cannot start, `max_parallel` halts the drain, or else one of them becomes the last.
  *
  * The moves of a rebalance share that pace, and each waits until its target has the images. With `start_first`, an
  * allocation stops when its replacement is healthy.
@@ -66,9 +72,10 @@ export class Drainer implements Reconciler {
   readonly #applier: Pick<PlanApplier, "isPlacingOn">;
   readonly #turns: DisruptionTurns;
   readonly #images: TargetImages;
+  readonly #targets: DrainTargets;
   /** The deadline of each draining node. */
   readonly #draining = new Map<string, MonotonicDeadline>();
-  /** The allocations that a rebalance moves, or that wait for their replacements. */
+  /** The allocations that a rebalance moves, or that wait for their replacements or images. */
   readonly #marked = new Set<string>();
   readonly #pluginOrders = new Map<string, PluginDrainOrder>();
 
@@ -77,7 +84,9 @@ export class Drainer implements Reconciler {
     applier: Pick<PlanApplier, "isPlacingOn">,
     turns: DisruptionTurns,
     images: TargetImages,
+    targets: DrainTargets,
   ) {
+    this.#targets = targets;
     this.#images = images;
     this.#turns = turns;
     this.#context = context;
@@ -127,7 +136,7 @@ export class Drainer implements Reconciler {
 
   async reconcile(_keys: readonly string[], run: LoopRun): Promise<void> {
     const { state } = this.#context;
-    const round: Round = { marks: new Map(), budgets: new Map(), copies: new Map() };
+    const round: Round = { marks: new Map(), budgets: new Map(), copies: new Map(), lastCopies: new Set() };
     const empty: string[] = [];
     for (const nodeID of this.#draining.keys()) {
       const node = state.get("nodes", nodeID);
@@ -135,6 +144,7 @@ export class Drainer implements Reconciler {
     }
     for (const alloc of [...this.#marked].flatMap((id) => state.get("allocations", id) ?? []))
       if (!round.marks.has(alloc)) this.#advanceMarked(alloc, round);
+    this.#targets.keepOnly(round.lastCopies);
     // Another loop is disrupting these jobs. Its entry starts the next run.
     const allocs = [...round.marks.keys()].filter((alloc) => !this.#turns.isTaken(jobKeyOf(alloc)));
     const completions = empty.map((nodeID) => this.#complete(nodeID));
@@ -149,8 +159,9 @@ export class Drainer implements Reconciler {
 
   /** Starts the next move of a rebalance, releases an allocation that need not wait any longer, or drops its move. */
   #advanceMarked(alloc: Allocation, round: Round): void {
-    const { Migrate, StartFirst } = alloc.DesiredTransition ?? {};
-    if (!Migrate) return this.#advancePlanned(alloc, round);
+    const { Migrate, StartFirst, MoveTo, DrainWait } = alloc.DesiredTransition ?? {};
+    if (DrainWait && !round.lastCopies.has(alloc.ID)) return void round.marks.set(alloc, waitMark(""));
+    if (!Migrate) return MoveTo ? this.#advancePlanned(alloc, round) : undefined;
     const copies = this.#copiesOf(alloc, round);
     const leaving = copies.find(({ ID }) => ID === alloc.ID) ?? alloc;
     const successors = copies.filter((other) => succeeds(other, leaving) && !terminalStatus(other));
@@ -248,7 +259,29 @@ export class Drainer implements Reconciler {
     for (const alloc of allocs.toSorted((a, b) => nameIndex(b) - nameIndex(a) || a.CreateIndex - b.CreateIndex)) {
       if (alloc.Job.Type !== JobType.service || alloc.DesiredTransition?.Migrate) continue;
       const maxParallel = findGroup(alloc.Job, alloc.TaskGroup)?.Migrate?.MaxParallel ?? 1;
-      if (this.#budgetOf(alloc, round).take(alloc, maxParallel)) this.#choose(alloc, round);
+      const budget = this.#budgetOf(alloc, round);
+      if (!budget.take(alloc, maxParallel)) continue;
+      if (budget.isLastToServe(alloc) && this.#stopsFirstInDrain(alloc)) this.#chooseLastCopy(alloc, round);
+      else this.#choose(alloc, round);
+    }
+  }
+
+  /** Whether a drain's mark would stop a running copy before its replacement serves. */
+  #stopsFirstInDrain(alloc: Allocation): boolean {
+    if (!this.#draining.has(alloc.NodeID) || alloc.ClientStatus !== "running") return false;
+    return !this.#detailsOf(alloc).StartFirst && withoutSilentCopies(this.#context.state, [alloc]).length > 0;
+  }
+
+  /** With `MoveTo`, the scheduler stops the copy only when it places the replacement on that node. */
+  #chooseLastCopy(alloc: Allocation, round: Round): void {
+    round.lastCopies.add(alloc.ID);
+    const departure = this.#targets.departureOf(alloc);
+    const shown = alloc.DesiredTransition?.DrainWait ?? "";
+    if ("nodeID" in departure) {
+      const target = departure.nodeID === "" ? {} : { MoveTo: departure.nodeID };
+      round.marks.set(alloc, { ...this.#detailsOf(alloc), ...target, ...(shown && { DrainWait: "" }) });
+    } else if (departure.waitsFor !== shown && requiredLogVersion(this.#context.state) >= MOVE_FAILURE_LOG_VERSION) {
+      round.marks.set(alloc, waitMark(departure.waitsFor));
     }
   }
 
@@ -285,8 +318,13 @@ export const keepsFailing = (alloc: Allocation): boolean =>
   availability(alloc) === "down" &&
   (restartsOf(alloc) >= FAILING_RESTARTS || alloc.DeploymentStatus?.Healthy === false);
 
-const isMarked = (alloc: Allocation): boolean =>
-  Boolean(alloc.DesiredTransition?.StartFirst || alloc.DesiredTransition?.MoveTo) && !terminalStatus(alloc);
+function isMarked(alloc: Allocation): boolean {
+  const { StartFirst, MoveTo, DrainWait } = alloc.DesiredTransition ?? {};
+  return Boolean(StartFirst || MoveTo || DrainWait) && !terminalStatus(alloc);
+}
+
+/** Null leaves `Migrate` as it is, which an `alloc stop` may be setting just now. */
+const waitMark = (DrainWait: string): Partial<DesiredTransition> => ({ Migrate: null, DrainWait });
 
 /** A disconnected node cannot stop an allocation, but the mark outlasts the drain. */
 const leavesAtReturn = ({ ClientStatus, DesiredTransition }: Allocation): boolean =>

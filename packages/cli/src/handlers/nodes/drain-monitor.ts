@@ -129,7 +129,7 @@ function judgeStranded(invocation: Invocation, node: Node, stranded: readonly Al
   );
 }
 
-/** Updates `known` from a whole list or from its changes, and reports each change of a client status. */
+/** Updates `known` from a whole list or from its changes, and reports each new status and reason to wait. */
 function applyChanges(
   changes: ListResponse<Allocation>,
   known: Map<string, Allocation>,
@@ -140,6 +140,9 @@ function applyChanges(
   for (const allocation of written) {
     const { ID, ClientStatus } = allocation;
     const before = known.get(ID)?.ClientStatus;
+    const reason = allocation.DesiredTransition?.DrainWait;
+    if (reason && !isLeaving(allocation) && reason !== known.get(ID)?.DesiredTransition?.DrainWait)
+      onChange(ID, `(${allocation.Name}) is the last copy that serves, and keeps running because ${reason}`);
     known.set(ID, allocation);
     if (before !== undefined && before !== ClientStatus) onChange(ID, `status ${before} -> ${ClientStatus}`);
   }

@@ -35,6 +35,8 @@ export const DesiredTransitionSchema = struct("DesiredTransition", {
   MoveTo: extension(str()),
   /** Why the leader has dropped the last move of a rebalance, if its target could not get the images. */
   MoveFailure: extension(str()),
+  /** Why a drain has not yet stopped its group's last serving copy. Servers know it if they know `MoveFailure`. */
+  DrainWait: extension(str()),
   /** The newest `RollingRestart.Request` of its tasks that the leader has granted. */
   RestartGranted: extension(int()),
 });
