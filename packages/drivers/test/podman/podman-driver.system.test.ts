@@ -81,6 +81,17 @@ unlessMissing(missingForEngines).describe("the podman driver", () => {
     await expect(pull({ Config: { image_pull_timeout: "1ms" } })).rejects.toThrow("longer than 0.001s");
   });
 
+  test("docker confirms a digest that it has although its credential helper fails", async () => {
+    const settings = { endpoint: engines.endpoint("docker"), auth: [{ helper: "absent" }] };
+    const docker = createDockerDriver({ ...common, config: { plugin: { docker: { config: settings } } } });
+    const wanted = { Image: engines.image, Digests: [], Policy: "always", Namespace: "default" };
+    const pull = (more = {}) => docker.pullImage({ ...wanted, ...more }, new AbortController().signal);
+    const Login = { Username: engines.credentials.username, Password: engines.credentials.password };
+    const { ID, Digest } = await pull({ Login, IsOwnLogin: true });
+    await expect(pull()).rejects.toThrow("docker-credential-absent");
+    expect(await pull({ Digests: [Digest] })).toMatchObject({ ID });
+  });
+
   test("is offered where Podman answers, and not on Docker's engine", async () => {
     const { healthy, attributes } = await driver().fingerprint();
     expect(healthy).toBe(true);
