@@ -1,5 +1,5 @@
 import { must, timestampNs } from "@steppe/shared";
-import { earlierGroup, jobKey, type ReadView } from "@steppe/state";
+import { earlierGroup, jobKeyOf, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   allocationAmounts,
@@ -83,7 +83,7 @@ export class EvaluationRun {
     readonly evaluation: Evaluation,
     readonly context: SchedulerContext,
   ) {
-    const key = jobKey(evaluation.Namespace, evaluation.JobID);
+    const key = jobKeyOf(evaluation);
     this.job = view.get("jobs", key);
     this.allocs = this.activeJob ? copiesOf(view, this.activeJob) : view.byIndex("allocations", "byJob", key);
     this.settings = placementSettings(view, this.job, context.config);
@@ -174,7 +174,7 @@ export class EvaluationRun {
     for (const victim of choice.victims) {
       this.builder.evict(victim, alloc);
       this.usage.stop(victim);
-      this.#evicted.set(jobKey(victim.Namespace, victim.JobID), victim);
+      this.#evicted.set(jobKeyOf(victim), victim);
     }
     this.usage.place(choice.node, heldResources(alloc));
     this.volumes.place(alloc);

@@ -1,7 +1,7 @@
 // The servers give a node up within seconds, also if only its agent is stopped. Its copies then still serve, and a
 // service with a single one would be down until the replacement is healthy.
 import { parseTimestampMs } from "@steppe/shared";
-import { approvedVersion, deploymentOf, jobKey, lacksPromotion, type ReadView } from "@steppe/state";
+import { approvedVersion, deploymentOf, jobKey, jobKeyOf, lacksPromotion, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   AllocClientStatus,
@@ -59,7 +59,7 @@ export const mayRestartBesideReplacement = (alloc: Allocation): boolean =>
 
 /** The copy's group in the current job, unless a stop or a release has given the copy up. */
 export function groupThatWants(view: ReadView, alloc: Allocation): TaskGroup | undefined {
-  const job = view.get("jobs", jobKey(alloc.Namespace, alloc.JobID));
+  const job = view.get("jobs", jobKeyOf(alloc));
   const group = findGroup(job, alloc.TaskGroup);
   if (!job || !group || job.Stop || group.Count === 0 || job.CreateIndex !== alloc.Job.CreateIndex) return undefined;
   const { Migrate, StartFirst } = alloc.DesiredTransition ?? {};

@@ -1,5 +1,5 @@
 import { NS_PER_MS } from "@steppe/shared";
-import { jobKey, type ReadView } from "@steppe/state";
+import { jobKeyOf, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
   type AllocClientUpdate,
@@ -162,7 +162,7 @@ class Reconciler {
     const { view, node, graceMs } = this.#options;
     const drain = node?.DrainStrategy;
     if (drain) return drain.Deadline <= 0 ? 0 : Date.parse(drain.ForceDeadline);
-    const job = view.get("jobs", jobKey(alloc.Namespace, alloc.JobID));
+    const job = view.get("jobs", jobKeyOf(alloc));
     return job === undefined || job.Stop ? 0 : alloc.ModifyTime / NS_PER_MS + graceMs;
   }
 

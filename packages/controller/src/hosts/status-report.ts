@@ -1,7 +1,7 @@
 import { jobEvaluation, moveAllocations, nodeEvaluations } from "@steppe/leader";
 import type { ServerContext } from "@steppe/server-context";
 import { nowNs } from "@steppe/shared";
-import { jobKey } from "@steppe/state";
+import { jobKeyOf } from "@steppe/state";
 import {
   AllocClientStatus,
   AllocDesiredStatus,
@@ -137,7 +137,7 @@ export function lossEvaluations(
     if (status !== AllocClientStatus.failed && status !== AllocClientStatus.complete) continue;
     const alloc = state.get("allocations", ID);
     if (alloc?.DesiredStatus !== AllocDesiredStatus.run) continue;
-    const key = jobKey(alloc.Namespace, alloc.JobID);
+    const key = jobKeyOf(alloc);
     const job = state.get("jobs", key);
     if (job === undefined || job.Stop || byJob.has(key)) continue;
     const trigger = status === AllocClientStatus.failed ? EvalTrigger.retryFailedAlloc : EvalTrigger.allocStop;

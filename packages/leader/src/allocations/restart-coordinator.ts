@@ -68,14 +68,14 @@ export class RestartCoordinator implements Reconciler {
     for (const change of changes) {
       if (change.table === "jobs" && this.#provenGroupsByJob.has(change.key)) queue.enqueue(change.key);
       if (change.table === "evaluations" && change.before && isPendingForSystemJob(change.before)) {
-        const key = jobKey(change.before.Namespace, change.before.JobID);
+        const key = jobKeyOf(change.before);
         if (this.#provenGroupsByJob.has(key)) queue.enqueue(key);
       }
       if (change.table === "nodes" && (stopsBeingReady(change) || changesNodeStatus(change.before, change.after)))
         for (const key of this.#provenGroupsByJob.keys()) queue.enqueue(key);
       if (change.table !== "allocations" || change.after === undefined) continue;
       const { before, after } = change;
-      const key = jobKey(after.Namespace, after.JobID);
+      const key = jobKeyOf(after);
       if (openRequestNumber(after) > (before ? openRequestNumber(before) : 0)) this.#track(after);
       else if (this.#provenGroupsByJob.has(key) && becameHealthy(before, after))
         this.#provenGroupsByJob.get(key)?.add(after.TaskGroup);
@@ -167,7 +167,7 @@ export class RestartCoordinator implements Reconciler {
 function* jobsWithRequests(view: ReadView): Generator<string | undefined> {
   const keys = new Set<string>();
   for (const alloc of view.scan("allocations")) {
-    if (hasOpenRequest(alloc)) keys.add(jobKey(alloc.Namespace, alloc.JobID));
+    if (hasOpenRequest(alloc)) keys.add(jobKeyOf(alloc));
     yield;
   }
   yield* keys;

@@ -1,5 +1,5 @@
 import { copiesOf, DisruptionBudget, isRestarting, presentGroup, withoutSilentCopies } from "@steppe/scheduler";
-import { approvedCount, jobKey, mayHaveTaskField, presentNamesIn, type ReadView } from "@steppe/state";
+import { approvedCount, jobKeyOf, mayHaveTaskField, presentNamesIn, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   awaitsReschedule,
@@ -141,7 +141,7 @@ function mayExceedLimit(next: Allocation, allocs: readonly Allocation[], budget:
 
 /** Whether an allocation can be replaced now, within the limit that a restart in place has. */
 export function canBeSpared(view: ReadView, alloc: Allocation): boolean {
-  const key = jobKey(alloc.Namespace, alloc.JobID);
+  const key = jobKeyOf(alloc);
   const job = view.get("jobs", key);
   const group = job && findGroup(job, presentNamesIn(view, job)(alloc));
   if (!job || !group || job.Type.endsWith("batch") || alloc.DesiredTransition?.Migrate) return true;

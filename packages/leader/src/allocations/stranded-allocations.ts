@@ -1,4 +1,4 @@
-import { jobKey } from "@steppe/state";
+import { jobKeyOf } from "@steppe/state";
 import {
   AllocClientStatus,
   clientTerminal,
@@ -41,8 +41,7 @@ export const strandedAllocations: NodeRace = {
     // A purged node will never report the end of an allocation that the servers have stopped.
     const hasEnded = node ? terminalStatus : clientTerminal;
     for (const alloc of view.byIndex("allocations", "byNode", nodeID))
-      if (!hasEnded(alloc) && alloc.ClientStatus !== AllocClientStatus.unknown)
-        jobs.set(jobKey(alloc.Namespace, alloc.JobID), alloc.Job);
+      if (!hasEnded(alloc) && alloc.ClientStatus !== AllocClientStatus.unknown) jobs.set(jobKeyOf(alloc), alloc.Job);
     return [...jobs.values()];
   },
 };

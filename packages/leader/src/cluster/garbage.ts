@@ -1,6 +1,14 @@
 import { hasSlot, lostWithNode, wasDrainedInOutage } from "@steppe/scheduler";
 import { NS_PER_MS, NS_PER_SECOND } from "@steppe/shared";
-import { hasTaggedVersion, isUnchangedCopy, jobFinished, jobKey, type ReadView, versionKey } from "@steppe/state";
+import {
+  hasTaggedVersion,
+  isUnchangedCopy,
+  jobFinished,
+  jobKey,
+  jobKeyOf,
+  type ReadView,
+  versionKey,
+} from "@steppe/state";
 import {
   AllocClientStatus,
   type Allocation,
@@ -87,7 +95,7 @@ export function isGarbageJob(view: ReadView, job: Job, run: CollectionRun): bool
 /** An allocation can be deleted when it has stopped and the scheduler would decide the same without it. */
 export function isGarbageAllocation(view: ReadView, alloc: Allocation, run: CollectionRun): boolean {
   if (!hasEnded(view, alloc, run)) return false;
-  const key = jobKey(alloc.Namespace, alloc.JobID);
+  const key = jobKeyOf(alloc);
   if (!olderThan(run, alloc.ModifyTime, historyMs(run, key, alloc.Job.Type))) return false;
   const isLost = alloc.ClientStatus === AllocClientStatus.lost && !alloc.NextAllocation;
   // For this long a lost allocation may still run on its node, and holds back its replacement.
@@ -108,7 +116,7 @@ export function isGarbageAllocation(view: ReadView, alloc: Allocation, run: Coll
 }
 
 export function isGarbageEvaluation(view: ReadView, evaluation: Evaluation, run: CollectionRun): boolean {
-  const keptMs = historyMs(run, jobKey(evaluation.Namespace, evaluation.JobID), evaluation.Type);
+  const keptMs = historyMs(run, jobKeyOf(evaluation), evaluation.Type);
   return (
     evalTerminal(evaluation) &&
     olderThan(run, evaluation.ModifyTime, keptMs) &&
@@ -125,7 +133,7 @@ function recordsCurrentDiskWait(view: ReadView, { ID, AwaitedDisks, Namespace, J
 
 export function isGarbageDeployment(view: ReadView, deployment: Deployment, run: CollectionRun): boolean {
   if (deploymentActive(deployment) || !olderThan(run, deployment.ModifyTime, run.thresholds.deploymentMs)) return false;
-  const key = jobKey(deployment.Namespace, deployment.JobID);
+  const key = jobKeyOf(deployment);
   const job = view.get("jobs", key);
   // A failed deployment is all that keeps the scheduler from rolling out the rest of its version.
   const isOfCurrentVersion =
@@ -167,7 +175,7 @@ export function isGarbageNode(view: ReadView, node: Node, run: CollectionRun): b
 
 /** A collected node returns as a new one, which stops its lost allocations even if nothing has replaced them. */
 function awaitsItsNode(view: ReadView, alloc: Allocation, run: CollectionRun): boolean {
-  const job = view.get("jobs", jobKey(alloc.Namespace, alloc.JobID));
+  const job = view.get("jobs", jobKeyOf(alloc));
   const group = findGroup(job, alloc.TaskGroup);
   if (!job || job.Stop || !group || !hasSlot(alloc, group)) return false;
   // Such a copy is never replaced, so a fleet would keep every node that it has ever had.

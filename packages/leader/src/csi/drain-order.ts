@@ -1,4 +1,4 @@
-import { csiVolumeKey, jobKey, jobKeyOf } from "@steppe/state";
+import { csiVolumeKey, jobKeyOf } from "@steppe/state";
 import { type Allocation, CSIClaimStep, CSIPluginType, csiUses, findGroup, terminalStatus } from "@steppe/structs";
 
 import type { LeaderContext } from "../loops/leader-context.js";
@@ -47,7 +47,7 @@ export class PluginDrainOrder {
       (claim) =>
         (claim.Step === CSIClaimStep.reserved || claim.Step === CSIClaimStep.attaching) &&
         isAwaited(claim) &&
-        jobs.has(jobKey(claim.Namespace, claim.JobID)),
+        jobs.has(jobKeyOf(claim)),
     );
     if (!isAttaching && !this.#isReleasing(isAwaited)) return false;
     const sinceMs = this.#movingSinceMs.get(controller.ID) ?? clock.monotonicMs();

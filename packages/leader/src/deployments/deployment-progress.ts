@@ -8,7 +8,7 @@ import {
   rescheduleDecision,
 } from "@steppe/scheduler";
 import { parseTimestampMs } from "@steppe/shared";
-import { jobKey, type ReadView } from "@steppe/state";
+import { jobKey, jobKeyOf, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
   type Allocation,
@@ -65,7 +65,7 @@ export function isBehind(view: ReadView, deployment: Deployment, name: string): 
   if (awaitsPromotion(group)) return healthyCanaries(view, group) < group.DesiredCanaries;
   if (group.HealthyAllocs < group.DesiredTotal) return true;
   // `HealthyAllocs` still counts the allocations that have moved, or whose node has left.
-  const isSystem = view.get("jobs", jobKey(deployment.Namespace, deployment.JobID))?.Type === JobType.system;
+  const isSystem = view.get("jobs", jobKeyOf(deployment))?.Type === JobType.system;
   const counts = (alloc: Allocation): boolean => (isSystem ? isHealthy(view, alloc) : countsAsHealthy(alloc));
   const allocs = view.byIndex("allocations", "byDeployment", deployment.ID);
   return allocs.filter((alloc) => alloc.TaskGroup === name && counts(alloc)).length < group.DesiredTotal;

@@ -6,6 +6,7 @@ import {
   domainConflict,
   governanceErrors,
   jobKey,
+  jobKeyOf,
   type ReadView,
   serviceOwners,
   versionsOf,
@@ -61,7 +62,7 @@ export function rollbackOf(
   }
   const failed = failedGroups ?? Object.keys(deployment.TaskGroups);
   if (!failed.some((name) => deployment.TaskGroups[name]?.AutoRevert)) return none(reason);
-  const key = jobKey(deployment.Namespace, deployment.JobID);
+  const key = jobKeyOf(deployment);
   const current = view.get("jobs", key);
   // A deployment that a newer version has superseded has nothing to revert.
   if (!current || current.Version !== deployment.JobVersion || current.Stop) return none(reason);

@@ -1,6 +1,6 @@
 import { DISK_WAIT_MS } from "@steppe/scheduler";
 import { MonotonicDeadline, NS_PER_MS } from "@steppe/shared";
-import { type Change, jobKey } from "@steppe/state";
+import { type Change, jobKey, jobKeyOf } from "@steppe/state";
 import {
   type Deployment,
   deploymentActive,
@@ -110,7 +110,7 @@ export class DeploymentWatcher implements Reconciler {
   #allocationChanged({ before, after }: Change<"allocations">, queue: LoopQueue): void {
     if (!after) return;
     const { state } = this.#context;
-    const key = jobKey(after.Namespace, after.JobID);
+    const key = jobKeyOf(after);
     const deployment = state.byIndex("deployments", "byJob", key).find(({ ID }) => this.#active.has(ID));
     const job = deployment && state.get("jobs", key);
     if (deployment && job && changesBudget(deployment, job, before, after)) queue.enqueue(deployment.ID);

@@ -1,5 +1,5 @@
 import { errorMessage, timestampNs } from "@steppe/shared";
-import { jobKey } from "@steppe/state";
+import { jobKeyOf } from "@steppe/state";
 import {
   type Deployment,
   deploymentActive,
@@ -83,7 +83,7 @@ export class MultiregionWatcher implements Reconciler {
 
   async #advance(deployment: Deployment, signal: AbortSignal): Promise<void> {
     const { state, clock, propose } = this.#context;
-    const job = state.get("jobs", jobKey(deployment.Namespace, deployment.JobID));
+    const job = state.get("jobs", jobKeyOf(deployment));
     if (!job?.Multiregion || job.Version !== deployment.JobVersion) return;
     const { region, regions } = this.#options;
     // A retired region takes no part.

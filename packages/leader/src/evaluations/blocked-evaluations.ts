@@ -170,7 +170,7 @@ export class BlockedEvaluations implements Reconciler {
   #notePlacements(changes: readonly Change[]): void {
     for (const change of changes)
       if (change.table === "allocations" && change.after && !change.before)
-        this.#backlogs.notePlacement(jobKey(change.after.Namespace, change.after.JobID));
+        this.#backlogs.notePlacement(jobKeyOf(change.after));
   }
 
   /** Capacity may have appeared while there was no leader, so each backlog is woken, and each other job retried. */
@@ -308,7 +308,7 @@ export class BlockedEvaluations implements Reconciler {
 
   #allocationChanged({ before, after }: Change<"allocations">, index: number): void {
     const row = after ?? before;
-    if (row && this.#dependents.size > 0) this.#jobProgressed(jobKey(row.Namespace, row.JobID));
+    if (row && this.#dependents.size > 0) this.#jobProgressed(jobKeyOf(row));
     if (!before) return;
     const held = !clientTerminal(before) && before.DesiredStatus === "run";
     const holds = after !== undefined && !clientTerminal(after) && after.DesiredStatus === "run";

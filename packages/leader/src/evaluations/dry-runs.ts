@@ -1,5 +1,5 @@
 import { schedule, SchedulerCache, type UsageCache } from "@steppe/scheduler";
-import { jobKey, SCHEDULER_CONFIG_KEY } from "@steppe/state";
+import { jobKeyOf, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import type { Evaluation, Plan } from "@steppe/structs";
 
 import type { LeaderContext } from "../loops/leader-context.js";
@@ -26,7 +26,7 @@ export class DryRuns {
   /** The plan that the evaluation would make. Null if there is none, or a real evaluation takes care of the job. */
   *missedPlan(evaluation: Evaluation): Generator<void, Plan | null> {
     const { state, clock, random } = this.#context;
-    const key = jobKey(evaluation.Namespace, evaluation.JobID);
+    const key = jobKeyOf(evaluation);
     if (this.#willBeEvaluated(key)) return null;
     const view = state.snapshotView();
     const config = view.get("schedulerConfig", SCHEDULER_CONFIG_KEY);

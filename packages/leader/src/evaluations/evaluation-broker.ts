@@ -1,5 +1,5 @@
 import { BACKGROUND, type Clock, NS_PER_MS, type Timer, WALL_CLOCK_CHECK_MS } from "@steppe/shared";
-import { jobKey } from "@steppe/state";
+import { jobKeyOf } from "@steppe/state";
 import { type Evaluation, JobType } from "@steppe/structs";
 
 import { ReadyQueue } from "./ready-queue.js";
@@ -258,7 +258,7 @@ export class EvaluationBroker {
 }
 
 export function keyOf(evaluation: Evaluation): string {
-  return jobKey(evaluation.Namespace, evaluation.JobID);
+  return jobKeyOf(evaluation);
 }
 
 /** The whole wait, by the clock that created the evaluation. */

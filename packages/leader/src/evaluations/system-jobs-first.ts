@@ -1,4 +1,4 @@
-import { jobKey } from "@steppe/state";
+import { jobKeyOf } from "@steppe/state";
 import { type Evaluation, EvalTrigger, JobType } from "@steppe/structs";
 
 interface Entry {
@@ -24,7 +24,7 @@ export class SystemJobsFirst<T extends Entry> {
 
   note(evaluation: Evaluation): void {
     if (evaluation.Type === JobType.system && evaluation.TriggeredBy === EvalTrigger.nodeUpdate)
-      this.#unfinished.set(jobKey(evaluation.Namespace, evaluation.JobID), evaluation);
+      this.#unfinished.set(jobKeyOf(evaluation), evaluation);
   }
 
   /** Returns whether the entry is held. One of a higher priority than the system jobs is not. */
@@ -43,7 +43,7 @@ export class SystemJobsFirst<T extends Entry> {
    * further evaluation of the job follows at once.
    */
   finish(evaluation: Evaluation, isLast: boolean): T[] {
-    const key = jobKey(evaluation.Namespace, evaluation.JobID);
+    const key = jobKeyOf(evaluation);
     for (const jobs of [this.#unfinished, this.#awaited])
       if (isLast || evaluation.CreateIndex >= (jobs.get(key)?.CreateIndex ?? Infinity)) jobs.delete(key);
     return this.#awaited.size === 0 ? this.#held.splice(0) : [];

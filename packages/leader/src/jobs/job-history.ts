@@ -1,4 +1,4 @@
-import { COLLECTED_EVENTS_MAX, jobKey, newestEvents, runKey } from "@steppe/state";
+import { COLLECTED_EVENTS_MAX, jobKey, jobKeyOf, newestEvents, runKey } from "@steppe/state";
 import {
   type Allocation,
   clientTerminal,
@@ -57,7 +57,7 @@ export class JobHistory {
   keepAllocationEvents(allocs: readonly Allocation[]): Promise<void> {
     return this.#keepEvents(
       allocs.map((alloc) => ({
-        key: jobKey(alloc.Namespace, alloc.JobID),
+        key: jobKeyOf(alloc),
         jobCreateIndex: alloc.Job.CreateIndex,
         events: allocationEvents(alloc),
       })),
@@ -67,7 +67,7 @@ export class JobHistory {
   keepDeploymentEvents(deployments: readonly Deployment[]): Promise<void> {
     return this.#keepEvents(
       deployments.map((deployment) => ({
-        key: jobKey(deployment.Namespace, deployment.JobID),
+        key: jobKeyOf(deployment),
         jobCreateIndex: deployment.JobCreateIndex,
         events: deploymentEvents(deployment),
       })),

@@ -1,5 +1,5 @@
 import { requiredLogVersion } from "@steppe/peers";
-import { type Change, jobKey, type PayloadOf, type ReadView } from "@steppe/state";
+import { type Change, jobKey, jobKeyOf, type PayloadOf, type ReadView } from "@steppe/state";
 import { JOB_HISTORY_LOG_VERSION, JobStatus } from "@steppe/structs";
 
 import type { LeaderContext } from "../loops/leader-context.js";
@@ -76,7 +76,7 @@ export class RunRecorder implements Reconciler {
   async #applyLimits(): Promise<void> {
     const { state, propose } = this.#context;
     const limits = this.#limits();
-    for (const runs of Map.groupBy(state.scan("jobRuns"), (run) => jobKey(run.Namespace, run.JobID)).values()) {
+    for (const runs of Map.groupBy(state.scan("jobRuns"), (run) => jobKeyOf(run)).values()) {
       const trim = runs.slice(0, 1).map(({ Namespace, JobID }) => ({ namespace: Namespace, jobID: JobID }));
       if (runs.length > limits.perJob) await propose("jobRunsRecord", { records: [], trim, limits });
     }

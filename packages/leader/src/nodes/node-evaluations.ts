@@ -1,4 +1,4 @@
-import { jobKey, type ReadView } from "@steppe/state";
+import { jobKey, jobKeyOf, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
   clientTerminal,
@@ -29,7 +29,7 @@ export function nodeEvaluations(
   const add = (Namespace: string, JobID: string, job: Job | undefined, Type: string) =>
     jobs.set(jobKey(Namespace, JobID), { Namespace, JobID, Priority: job?.Priority ?? 50, Type });
   for (const alloc of state.byIndex("allocations", "byNode", node.ID)) {
-    const key = jobKey(alloc.Namespace, alloc.JobID);
+    const key = jobKeyOf(alloc);
     if (jobs.has(key) || (alloc.Job.Type === JobType.sysbatch && clientTerminal(alloc))) continue;
     const job = state.get("jobs", key);
     // An evaluation would make finished work pending for a moment, and `prohibit_overlap` would skip a launch for it.

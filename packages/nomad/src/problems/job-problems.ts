@@ -2,7 +2,7 @@
 import { awaitedDisksOf, type Finding, schedulesBehind } from "@steppe/leader";
 import { isAbandonedBy, isFullyRunning } from "@steppe/scheduler";
 import { namespaceFlag, NS_PER_MS } from "@steppe/shared";
-import { type Change, jobKey, type ReadView, rememberedRuns } from "@steppe/state";
+import { type Change, jobKey, jobKeyOf, type ReadView, rememberedRuns } from "@steppe/state";
 import {
   type Allocation,
   AllocClientStatus,
@@ -102,7 +102,7 @@ export class JobProblems {
           this.#changedNodes.add(change.after.ID);
       } else if (isAboutJob(change)) {
         const row = change.after ?? change.before;
-        if (row) this.#changedJobs.add(jobKey(row.Namespace, row.JobID));
+        if (row) this.#changedJobs.add(jobKeyOf(row));
         const alloc = change.table === "allocations" ? change.after : undefined;
         if (alloc?.ClientStatus === AllocClientStatus.unknown && alloc.Job.ParentID)
           this.#changedJobs.add(jobKey(alloc.Namespace, alloc.Job.ParentID));

@@ -1,5 +1,5 @@
 import { NS_PER_MS, parseTimestampMs, timestampNs } from "@steppe/shared";
-import { jobKey } from "@steppe/state";
+import { jobKeyOf } from "@steppe/state";
 import {
   type Allocation,
   AllocClientStatus,
@@ -23,7 +23,7 @@ export function evaluateAt(run: EvaluationRun, atMs: number, trigger: string = E
   const isForTime = ({ ID, Status, WaitUntil }: Evaluation): boolean =>
     ID !== evaluation.ID && Status === EvalStatus.pending && parseTimestampMs(WaitUntil ?? "") === atMs;
   if (created.some(isForTime)) return;
-  if (view.byIndex("evaluations", "byJob", jobKey(evaluation.Namespace, evaluation.JobID)).some(isForTime)) return;
+  if (view.byIndex("evaluations", "byJob", jobKeyOf(evaluation)).some(isForTime)) return;
   created.push(delayedEvaluation(evaluation, atMs, trigger, context.nowMs, context.random));
 }
 

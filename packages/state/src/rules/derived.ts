@@ -6,6 +6,7 @@ import {
   type Evaluation,
   type Job,
   jobKey,
+  jobKeyOf,
   type Namespace,
 } from "../schema/rows.js";
 import type { AnyRow } from "../schema/table-data.js";
@@ -150,7 +151,7 @@ function allocationChanged(
   txn: Txn,
 ): void {
   const row = (after ?? before) as Allocation;
-  const delta = derived.job(jobKey(row.Namespace, row.JobID), txn);
+  const delta = derived.job(jobKeyOf(row), txn);
   delta.allocs += (after ? 1 : 0) - (before ? 1 : 0);
   delta.liveAllocs += liveAlloc(after) - liveAlloc(before);
   if (!after) delta.shrunk = true;
@@ -184,7 +185,7 @@ function evaluationChanged(
   txn: Txn,
 ): void {
   const row = (after ?? before) as Evaluation;
-  const delta = derived.job(jobKey(row.Namespace, row.JobID), txn);
+  const delta = derived.job(jobKeyOf(row), txn);
   delta.evals += (after ? 1 : 0) - (before ? 1 : 0);
   delta.liveEvals += liveEval(after) - liveEval(before);
   if (!after) delta.shrunk = true;

@@ -1,6 +1,6 @@
 import type { MultiregionChange } from "@steppe/structs";
 import { imageKeysOf } from "./image-tables.js";
-import { type Evaluation, type Job, jobKey, type JobSubmission } from "./rows.js";
+import { type Evaluation, type Job, jobKey, jobKeyOf, type JobSubmission } from "./rows.js";
 import { table } from "./table-spec.js";
 
 /** A region's admitted copy of a multiregion job. Nothing runs it before its coordinator has committed the change. */
@@ -19,7 +19,7 @@ export interface PreparedJob {
 }
 
 export const changeKey = (row: Pick<MultiregionChange, "Namespace" | "JobID" | "ID">): string =>
-  `${jobKey(row.Namespace, row.JobID)}\0${row.ID}`;
+  `${jobKeyOf(row)}\0${row.ID}`;
 
 /** Both tables are empty unless a multiregion job is being changed. */
 export const multiregionTables = {

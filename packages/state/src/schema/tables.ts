@@ -82,6 +82,7 @@ import {
   importKey,
   type Job,
   jobKey,
+  jobKeyOf,
   modifyKey,
   type JobScalingEvents,
   type JobSubmission,
@@ -120,7 +121,7 @@ const CHANGES_KEPT = 8192;
 /** The same for tables whose rows can have many kilobytes. */
 const LONG_CHANGES_KEPT = 512;
 
-const byJob = { value: (row: { Namespace: string; JobID: string }) => jobKey(row.Namespace, row.JobID), fixed: true };
+const byJob = { value: (row: { Namespace: string; JobID: string }) => jobKeyOf(row), fixed: true };
 const byCreate = { value: createKey, unique: true, fixed: true };
 
 /**
@@ -197,12 +198,7 @@ export const tables = {
     },
     { setsRowIndexes: false },
   ),
-  jobSummaries: table(
-    "jobSummaries",
-    (row: JobSummary) => jobKey(row.Namespace, row.JobID),
-    {},
-    { changesKept: CHANGES_KEPT },
-  ),
+  jobSummaries: table("jobSummaries", (row: JobSummary) => jobKeyOf(row), {}, { changesKept: CHANGES_KEPT }),
   jobSubmissions: table(
     "jobSubmissions",
     (row: JobSubmission) => versionKey(row.Namespace, row.JobID, row.Version),
@@ -295,7 +291,7 @@ export const tables = {
   userEvents: table("userEvents", (row: UserEvent) => userEventKey(row), {}),
   nodeCoordinates: table("nodeCoordinates", (row: NodeCoordinate) => row.Node, {}),
   periodicLaunches: table("periodicLaunches", (row: PeriodicLaunch) => jobKey(row.Namespace, row.ID), {}),
-  scalingEvents: table("scalingEvents", (row: JobScalingEvents) => jobKey(row.Namespace, row.JobID), {}),
+  scalingEvents: table("scalingEvents", (row: JobScalingEvents) => jobKeyOf(row), {}),
   /** The scaling blocks of all jobs' groups, by their IDs; written with the jobs. */
   scalingPolicies: table("scalingPolicies", (row: ScalingPolicy) => row.ID, {}, { setsRowIndexes: false }),
   /** Finished runs. They outlive their jobs. */
@@ -312,19 +308,9 @@ export const tables = {
     JOB_HISTORY,
   ),
   /** These four are deleted with their job or version. */
-  runMarks: table("runMarks", (row: RunMark) => jobKey(row.Namespace, row.JobID), {}, JOB_HISTORY),
-  approvedVersions: table(
-    "approvedVersions",
-    (row: ApprovedVersions) => jobKey(row.Namespace, row.JobID),
-    {},
-    JOB_HISTORY,
-  ),
-  collectedEvents: table(
-    "collectedEvents",
-    (row: CollectedEvents) => jobKey(row.Namespace, row.JobID),
-    {},
-    JOB_HISTORY,
-  ),
+  runMarks: table("runMarks", (row: RunMark) => jobKeyOf(row), {}, JOB_HISTORY),
+  approvedVersions: table("approvedVersions", (row: ApprovedVersions) => jobKeyOf(row), {}, JOB_HISTORY),
+  collectedEvents: table("collectedEvents", (row: CollectedEvents) => jobKeyOf(row), {}, JOB_HISTORY),
   versionSubmitters: table(
     "versionSubmitters",
     (row: VersionSubmitter) => versionKey(row.Namespace, row.JobID, row.Version),
@@ -345,7 +331,7 @@ export const tables = {
     { changesKept: CHANGES_KEPT },
   ),
   aclPolicies: table("aclPolicies", (row: AclPolicy) => row.Name, {
-    byJob: { value: (row: AclPolicy) => (row.JobACL ? jobKey(row.JobACL.Namespace, row.JobACL.JobID) : undefined) },
+    byJob: { value: (row: AclPolicy) => (row.JobACL ? jobKeyOf(row.JobACL) : undefined) },
   }),
   aclRoles: table("aclRoles", (row: AclRole) => row.ID, {
     byName: { value: (row: AclRole) => row.Name, unique: true },
@@ -432,7 +418,7 @@ export const tables = {
     (row: ServiceRegistration) => serviceKey(row),
     {
       byName: { value: (row: ServiceRegistration) => jobKey(row.Namespace, row.ServiceName), fixed: true },
-      byJob: { value: (row: ServiceRegistration) => jobKey(row.Namespace, row.JobID) },
+      byJob: { value: (row: ServiceRegistration) => jobKeyOf(row) },
       byAlloc: { value: (row: ServiceRegistration) => row.AllocID },
       byNode: { value: (row: ServiceRegistration) => row.NodeID },
       byOwnedName: { value: listedNameKey, addedLater: true },

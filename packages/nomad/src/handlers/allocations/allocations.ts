@@ -6,7 +6,7 @@ import {
   EvalTrigger,
   serverTerminal,
 } from "@steppe/structs";
-import { jobKey, type ReadView } from "@steppe/state";
+import { jobKeyOf, type ReadView } from "@steppe/state";
 
 import { listSource, type ParsedRequest, type Query, type ReadResult } from "@steppe/pipeline";
 import { errors } from "../../errors.js";
@@ -84,7 +84,7 @@ export const allocationHandlers = {
     const alloc = context.state.get("allocations", id);
     if (!alloc) throw errors.allocationNotFound();
     requireNamespace(request, alloc);
-    const key = jobKey(alloc.Namespace, alloc.JobID);
+    const key = jobKeyOf(alloc);
     const turns = request.query.bool("rolling") ? context.duties.disruptionTurns() : undefined;
     if (turns && (turns.isTaken(key) || !canBeSpared(context.state, alloc))) throw errors.cannotBeSpared();
     const noDelay = request.query.bool("no_shutdown_delay");

@@ -1,6 +1,6 @@
 import { compileFilter, filterRowSchemas } from "@steppe/api";
 import { appendTo } from "@steppe/shared";
-import { jobKey, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
+import { jobKeyOf, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import {
   decode,
   EvalDeleteRequestSchema,
@@ -127,7 +127,7 @@ function count(view: ReadView, { query, namespace, identity, endpoint }: ParsedR
 
 /** All evaluations that precede or follow this one, directly or transitively. */
 function related(view: ReadView, start: Evaluation): EvaluationStub[] {
-  const ofJob = view.byIndex("evaluations", "byJob", jobKey(start.Namespace, start.JobID));
+  const ofJob = view.byIndex("evaluations", "byJob", jobKeyOf(start));
   const byId = new Map(ofJob.map((row) => [row.ID, row]));
   const successors = new Map<string, string[]>();
   for (const row of ofJob) {

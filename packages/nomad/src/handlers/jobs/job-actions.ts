@@ -1,4 +1,4 @@
-import { jobKey } from "@steppe/state";
+import { jobKey, jobKeyOf } from "@steppe/state";
 import { AllocClientStatus, type Allocation, type Job, TaskStateName } from "@steppe/structs";
 
 import type { ServerContext } from "@steppe/server-context";
@@ -61,7 +61,7 @@ function chooseTarget(context: ServerContext, request: ParsedRequest<"id">, job:
     const id = parseID("alloc", given);
     const alloc = context.state.get("allocations", id);
     if (!alloc) throw errors.unknownAllocation({ id });
-    if (jobKey(alloc.Namespace, alloc.JobID) !== key) throw errors.actionForeign({ id, jobID: job.ID });
+    if (jobKeyOf(alloc) !== key) throw errors.actionForeign({ id, jobID: job.ID });
     return { alloc, task: taskOf(request, alloc.Job, action, alloc.TaskGroup).task };
   }
   const { group, task } = taskOf(request, job, action, query.get("group") || undefined);

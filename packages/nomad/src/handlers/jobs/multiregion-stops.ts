@@ -4,7 +4,7 @@ import { jobEvaluation } from "@steppe/leader";
 import type { ParsedRequest } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
 import { errorMessage, nowNs } from "@steppe/shared";
-import { changeKey, jobKey, type PayloadOf } from "@steppe/state";
+import { changeKey, jobKey, jobKeyOf, type PayloadOf } from "@steppe/state";
 import { EvalTrigger, type Job, type MultiregionChange, needsEvaluation, newChange, regionsOf } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
@@ -56,7 +56,7 @@ export async function stopInOtherRegions(
 
 /** This region is purged last, because a repeated command needs the job's list of regions. */
 export async function purgeOwnCopy(context: ServerContext, stop: MultiregionChange): Promise<void> {
-  const job = context.state.get("jobs", jobKey(stop.Namespace, stop.JobID));
+  const job = context.state.get("jobs", jobKeyOf(stop));
   if (stop.Status === "purging" && job?.Stop) await deregisterUnchanged(context, job, true);
 }
 

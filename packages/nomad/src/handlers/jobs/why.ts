@@ -1,5 +1,5 @@
 import { changedJob, explain, type Explanation, SchedulerCache, type WhatIf } from "@steppe/scheduler";
-import { approvedCount, jobKey, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
+import { approvedCount, jobKey, jobKeyOf, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import {
   any,
   type Constraint,
@@ -71,7 +71,7 @@ export const whyHandlers = {
       AwaitedJobs: evaluation.AwaitedJobs ?? null,
       QueuedAllocations: evaluation.QueuedAllocations ?? null,
     };
-    const job = view.get("jobs", jobKey(evaluation.Namespace, evaluation.JobID));
+    const job = view.get("jobs", jobKeyOf(evaluation));
     const now = job ? await explainPlacement(context, request, view, job, id) : purgedJobExplanation(view, evaluation);
     return { data: { ...recorded, ...now } };
   },

@@ -39,7 +39,7 @@ import {
   restoredAt,
 } from "@steppe/peers";
 import { stopsOnClient, wasStoppedOnClient } from "@steppe/scheduler";
-import { jobKey } from "@steppe/state";
+import { jobKeyOf } from "@steppe/state";
 
 import { limitEnvQuoting, type ServerContext } from "@steppe/server-context";
 import { NODE_SECRET_HEADER, type ParsedRequest, sameSecret, type WriteResult } from "@steppe/pipeline";
@@ -386,7 +386,7 @@ function hasReconnected(alloc: Allocation, status: string): boolean {
 function jobEvaluations(context: ServerContext, triggers: ReadonlyMap<Allocation, string>): Evaluation[] {
   const byJob = new Map<string, Evaluation>();
   for (const [alloc, trigger] of triggers) {
-    const key = jobKey(alloc.Namespace, alloc.JobID);
+    const key = jobKeyOf(alloc);
     const job = context.state.get("jobs", key);
     if (!job || job.Stop || byJob.has(key)) continue;
     byJob.set(key, jobEvaluation(context, job, trigger, { JobModifyIndex: job.ModifyIndex }));

@@ -1,6 +1,6 @@
 // What the servers and a node tell each other about its disk, and about the sticky disks on it.
 import type { ServerContext } from "@steppe/server-context";
-import { jobKey, type ReadView } from "@steppe/state";
+import { jobKey, jobKeyOf, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   type AssignedDisk,
@@ -64,7 +64,7 @@ export function assignedDisk(view: ReadView, alloc: Allocation): AssignedDisk | 
  */
 export function releaseIndex(view: ReadView, alloc: Allocation): number {
   if (!isPurged(view, alloc)) return view.get("allocations", alloc.NextAllocation ?? "")?.ModifyIndex ?? 0;
-  const key = jobKey(alloc.Namespace, alloc.JobID);
+  const key = jobKeyOf(alloc);
   // A purge leaves only its evaluation. The index of the table of jobs would wake the node for every other job.
   return view.get("jobs", key)?.CreateIndex ?? view.valueIndex("evaluations", "byJob", key);
 }

@@ -6,6 +6,7 @@ import {
   admitsNamespace,
   isListedService,
   jobKey,
+  jobKeyOf,
   type ReadView,
   serviceKey,
   type ServiceOwners,
@@ -115,7 +116,7 @@ export function admitRegistration(context: Context, { Unlisted: _, ...row }: Ser
 
 function isForeignName(context: Context, row: ServiceRegistration): boolean {
   const name = ownedName(row.ServiceName);
-  const unlisted = context.state.get("jobs", jobKey(row.Namespace, row.JobID))?.UnlistedServices ?? [];
+  const unlisted = context.state.get("jobs", jobKeyOf(row))?.UnlistedServices ?? [];
   if (unlisted.some((one) => matchesGlob(name, serviceNamePattern(one)))) return true;
   const provider = isNomadService(row) ? "nomad" : "consul";
   return isExcluded(context, ownersOf(context, name, provider), row.Namespace, provider);

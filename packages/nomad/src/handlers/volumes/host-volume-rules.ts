@@ -1,7 +1,7 @@
 // The rules for changing and deleting dynamic host volumes. docs/running-jobs/volumes.md states them for users.
 import { allocationsOfVolume, backupSetsIn } from "@steppe/leader";
 import type { ParsedRequest } from "@steppe/pipeline";
-import { jobKey, type ReadView, successorOf } from "@steppe/state";
+import { jobKeyOf, type ReadView, successorOf } from "@steppe/state";
 import {
   ACCESS_MODES,
   admitsRequest,
@@ -61,7 +61,7 @@ function reasonToKeep(view: ReadView, volume: DynamicHostVolume): string | undef
 
 function awaitsReplacement(view: ReadView, alloc: Allocation): boolean {
   if (!awaitsReschedule(alloc)) return false;
-  const job = view.get("jobs", jobKey(alloc.Namespace, alloc.JobID));
+  const job = view.get("jobs", jobKeyOf(alloc));
   return job !== undefined && !job.Stop && job.Status !== JobStatus.dead;
 }
 

@@ -7,7 +7,7 @@ import {
   RunOutputStatus,
 } from "@steppe/structs";
 import { hasRunHistory, isUnrecorded, newestEvents, trimRuns } from "../../rules/jobs/job-history.js";
-import { jobKey, runKey } from "../../schema/rows.js";
+import { jobKey, jobKeyOf, runKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
 
@@ -36,8 +36,7 @@ export const jobRunsRecord = command<JobRunsRecordPayload, { index: number }>({
   since: JOB_HISTORY_LOG_VERSION,
   apply: (txn, { records, trim = [], limits }) => {
     const changedJobs = new Set(trim.map(({ namespace, jobID }) => jobKey(namespace, jobID)));
-    for (const record of records)
-      if (putRun(txn, record)) changedJobs.add(jobKey(record.run.Namespace, record.run.JobID));
+    for (const record of records) if (putRun(txn, record)) changedJobs.add(jobKeyOf(record.run));
     for (const key of changedJobs) trimRuns(txn, key, limits.perJob);
     for (let left = records.length + EVICTIONS_MAX; left > 0 && txn.count("jobRuns") > limits.total; left--) {
       const oldest = txn.first("jobRuns", "byEviction", "");
@@ -48,7 +47,7 @@ export const jobRunsRecord = command<JobRunsRecordPayload, { index: number }>({
 });
 
 function putRun(txn: Txn, { run, mark, jobCreateIndex }: RunRecord): boolean {
-  const job = txn.get("jobs", jobKey(mark.Namespace, mark.JobID));
+  const job = txn.get("jobs", jobKeyOf(mark));
   if (job?.CreateIndex !== jobCreateIndex || !hasRunHistory(txn, job) || !isUnrecorded(txn, mark)) return false;
   txn.put("runMarks", mark);
   txn.put("jobRuns", run);

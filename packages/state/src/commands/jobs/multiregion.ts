@@ -11,7 +11,7 @@ import {
 import { deploymentOf } from "../../rules/jobs/approved-versions.js";
 import { recordStop, requireNoPreparedJob, supersedeStops } from "../../rules/jobs/multiregion.js";
 import { changeKey, type PreparedJob } from "../../schema/multiregion-tables.js";
-import { jobKey } from "../../schema/rows.js";
+import { jobKey, jobKeyOf } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
 import { checkRegistration, jobRegister, putNextVersion } from "./jobs.js";
@@ -70,7 +70,7 @@ export interface MultiregionFinishPayload {
 export const multiregionFinish = command<MultiregionFinishPayload, { index: number }>({
   since: MULTIREGION_LOG_VERSION,
   apply: (txn, { change, isCommitted, UnlistedServices }) => {
-    const key = jobKey(change.Namespace, change.JobID);
+    const key = jobKeyOf(change);
     const prepared = txn.get("preparedJobs", key);
     if (prepared?.ChangeID === change.ID) {
       txn.delete("preparedJobs", key);

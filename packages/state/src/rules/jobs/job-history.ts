@@ -1,7 +1,7 @@
 import { compareTexts } from "@steppe/shared";
 import { type Job, type JobEvent, type JobRun, type RememberedRun, type RunMark, RunStatus } from "@steppe/structs";
 import type { ReadView } from "../../schema/read-view.js";
-import { jobKey, runKey } from "../../schema/rows.js";
+import { jobKey, jobKeyOf, runKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 
 // Commands apply these rules, so a change to them needs a new version of the log.
@@ -36,7 +36,7 @@ export function hasRunHistory(read: Pick<Txn, "get">, job: Job): boolean {
 
 /** Whether the run at `mark` comes after the last one that was recorded. */
 export function isUnrecorded(read: Pick<Txn, "get">, mark: RunMark): boolean {
-  const recorded = read.get("runMarks", jobKey(mark.Namespace, mark.JobID));
+  const recorded = read.get("runMarks", jobKeyOf(mark));
   return !recorded || (mark.Version - recorded.Version || mark.AllocIndex - recorded.AllocIndex) > 0;
 }
 

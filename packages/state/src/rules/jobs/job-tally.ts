@@ -1,5 +1,5 @@
 import { evalTerminal, terminalStatus } from "@steppe/structs";
-import { type Allocation, type Evaluation, jobKey } from "../../schema/rows.js";
+import { type Allocation, type Evaluation, jobKeyOf } from "../../schema/rows.js";
 import type { TableSet } from "../../schema/table-data.js";
 import { UsageTally } from "../namespaces/usage-tally.js";
 import type { JobCounts } from "./job-delta.js";
@@ -36,12 +36,12 @@ export class JobTally {
     for (const row of live.scan("allocations")) {
       const counts = { allocs: 1, liveAllocs: liveAlloc(row), evals: 0, liveEvals: 0 };
       tally.usage.replace(undefined, row);
-      tally.addTo(jobKey(row.Namespace, row.JobID), counts);
+      tally.addTo(jobKeyOf(row), counts);
       if (++steps % 1000 === 0) yield;
     }
     for (const row of live.scan("evaluations")) {
       const counts = { allocs: 0, liveAllocs: 0, evals: 1, liveEvals: liveEval(row) };
-      tally.addTo(jobKey(row.Namespace, row.JobID), counts);
+      tally.addTo(jobKeyOf(row), counts);
       if (++steps % 1000 === 0) yield;
     }
     return tally;

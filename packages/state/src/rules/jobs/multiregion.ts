@@ -1,7 +1,7 @@
 import { isStopChange, type MultiregionChange, regionsOf } from "@steppe/structs";
 import { errors } from "../../errors.js";
 import { changeKey } from "../../schema/multiregion-tables.js";
-import { type Job, jobKey } from "../../schema/rows.js";
+import { type Job, jobKey, jobKeyOf } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 
 /** Takes regions out of the job's unfinished stops, because a later change decides what they run. */
@@ -14,7 +14,7 @@ export function supersedeStops(txn: Txn, key: string, regions: readonly string[]
 }
 
 export function recordStop(txn: Txn, stop: MultiregionChange): void {
-  supersedeStops(txn, jobKey(stop.Namespace, stop.JobID), stop.Regions);
+  supersedeStops(txn, jobKeyOf(stop), stop.Regions);
   if (stop.Regions.length > 0) txn.put("multiregionChanges", { ...stop });
 }
 

@@ -13,7 +13,7 @@ import {
 } from "@steppe/structs";
 
 import type { ReadView } from "../../schema/read-view.js";
-import { configEntryKey, jobKey } from "../../schema/rows.js";
+import { configEntryKey, jobKey, jobKeyOf } from "../../schema/rows.js";
 
 export interface ServiceOwners {
   /** Empty if the name is free. */
@@ -66,7 +66,7 @@ export function isListedService(view: ReadView, row: ServiceRegistration): boole
   const reserving = reservingNamespaces(withReservations(view), name);
   if (reserving.length > 0) return reserving.includes(row.Namespace);
   if (!row.Unlisted) return true;
-  const job = view.get("jobs", jobKey(row.Namespace, row.JobID));
+  const job = view.get("jobs", jobKeyOf(row));
   return job !== undefined && heldServiceNames(job).includes(name);
 }
 

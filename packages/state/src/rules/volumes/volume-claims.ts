@@ -1,5 +1,5 @@
 import { type DynamicHostVolume, JobType, nameIndex, nodeVolume, type VolumeClaim, volumeUses } from "@steppe/structs";
-import { type Job, jobKey } from "../../schema/rows.js";
+import { type Job, jobKey, jobKeyOf } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 import { presentNamesIn } from "../jobs/renamed-groups.js";
 
@@ -81,7 +81,7 @@ export function recordVolumeClaims(txn: Txn, namespace: string, jobID: string): 
 
 /** Lets the next allocation of the claim's slot take any volume. */
 export function releaseVolumeClaim(txn: Txn, claim: VolumeClaim): void {
-  if (txn.get("jobs", jobKey(claim.Namespace, claim.JobID))) txn.put("volumeClaims", { ...claim, Released: true });
+  if (txn.get("jobs", jobKeyOf(claim))) txn.put("volumeClaims", { ...claim, Released: true });
   else txn.delete("volumeClaims", claim.ID);
 }
 
