@@ -79,10 +79,9 @@ test("a task that outlasts its timeouts does not keep the other job running", as
   expect((await stop("db api", CHAIN, "running")).slice(0, 2)).toEqual(["stop api", "stop db"]);
 });
 
-test("a project's runs exit before its services stop, and its schedules stop after them, for `job start`", async () => {
-  expect((await stop("shop", PROJECT)).slice(0, 4)).toEqual([
+test.each(["shop", "-detach shop"])("`job stop %s` stops the runs first, and the schedules last", async (words) => {
+  expect((await stop(words, PROJECT)).slice(0, 3)).toEqual([
     "stop shop-nightly/periodic-1",
-    "exit shop-nightly/periodic-1",
     "stop shop",
     "stop shop-nightly",
   ]);

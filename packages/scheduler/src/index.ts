@@ -25,6 +25,7 @@ export {
   ownReschedulePolicy,
   rescheduleDecision,
 } from "./reconciliation/reschedule.js";
+export { isSameProject, projectJobsIn } from "./project-jobs.js";
 export { canRunOn, planRebalance, reasonToStay, REBALANCE_MOVES_MAX } from "./rebalance.js";
 export { overlapping, succeeds } from "./reconciliation/start-first.js";
 export { schedule } from "./schedule.js";

@@ -6,7 +6,7 @@ const TASK = { Name: "t", Driver: "raw_exec", Config: { command: "/bin/true" }, 
 const CHAIN = { db: [], api: ["db"], worker: ["api"], docs: [] };
 
 /** A job whose groups all run, each with the groups that it depends on. */
-function running(needs: Record<string, string[]> = CHAIN, type = "service") {
+function running(needs: Record<string, string[]> = CHAIN, type = "service", Meta = {}) {
   const state = new TestState();
   const nodes = [state.addNode()];
   const TaskGroups = Object.entries(needs).map(([Name, groups]) => ({
@@ -14,7 +14,7 @@ function running(needs: Record<string, string[]> = CHAIN, type = "service") {
     Tasks: [TASK],
     DependsOn: groups.map((Group) => ({ Group, Condition: "started" })),
   }));
-  const job = makeJob({ type, job: { TaskGroups } });
+  const job = makeJob({ type, job: { TaskGroups, Meta } });
   state.settle(state.register(job));
   for (const _ of TaskGroups) {
     for (const alloc of state.liveAllocs(job)) state.report(alloc, "running", true);
@@ -35,10 +35,10 @@ function running(needs: Record<string, string[]> = CHAIN, type = "service") {
     of,
     live,
     timers,
-    stop(purge = false) {
-      const evaluation = { ...makeEvaluation(state.random, job), TriggeredBy: "job-deregister" };
+    stop(purge = false, stopped = job) {
+      const evaluation = { ...makeEvaluation(state.random, stopped), TriggeredBy: "job-deregister" };
       const submitTimeNs = state.nowMs * 1e6;
-      state.apply("jobDeregister", { namespace: "default", jobID: job.ID, purge, evaluation, submitTimeNs });
+      state.apply("jobDeregister", { namespace: "default", jobID: stopped.ID, purge, evaluation, submitTimeNs });
       state.settle(state.store.get("evaluations", evaluation.ID)!);
     },
     /** Runs the one evaluation that is planned, at its time. */
@@ -121,4 +121,50 @@ test("a start during the wait keeps the groups that still run, and replaces the 
   state.settle(timer);
   expect(live()).toEqual(["api", "db", "docs", "worker"]);
   expect(state.liveAllocs(job).map(({ ID }) => ID)).toContain(db);
+});
+
+test("a purge keeps its order, and still ends, if its evaluation is collected", () => {
+  const { state, live, stop, next } = running();
+  stop(true);
+  const evals = [...state.store.scan("evaluations")].filter(({ Status }) => Status !== "pending").map(({ ID }) => ID);
+  state.apply("evalDelete", { evalIDs: evals, allocIDs: [] });
+  expect(state.store.count("evaluations")).toBe(1);
+  next();
+  expect(live()).toEqual(["api", "db"]);
+  for (let look = 0; look < 40 && live().length > 0; look++) next();
+  expect(live()).toEqual([]);
+});
+
+describe("the services of a Compose project", () => {
+  function withCommand(project = "web") {
+    const site = running({ app: [], db: [] }, "service", { compose_project: "web" });
+    const command = makeJob({ id: "web~run-1", type: "batch", job: { Meta: { compose_project: project } } });
+    site.state.settle(site.state.register(command));
+    site.state.report(site.state.allocs(command)[0], "running");
+    return { ...site, command };
+  }
+
+  test.each([false, true])("run until its stopped command has exited, purge: %s", (purge) => {
+    const { state, command, live, stop, next } = withCommand();
+    stop(purge, command);
+    stop(purge);
+    next();
+    expect(live()).toEqual(["app", "db"]);
+    state.report(state.allocs(command)[0], "complete");
+    next();
+    expect(live()).toEqual([]);
+  });
+
+  test("do not wait for a command that nobody has stopped", () => {
+    const { live, stop } = withCommand();
+    stop();
+    expect(live()).toEqual([]);
+  });
+
+  test("do not wait for another project's command", () => {
+    const { command, live, stop } = withCommand("web~");
+    stop(false, command);
+    stop();
+    expect(live()).toEqual([]);
+  });
 });

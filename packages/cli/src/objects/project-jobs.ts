@@ -30,7 +30,3 @@ export async function findProject(api: Connection, project: string): Promise<Pro
   const jobs = near.filter((job) => projectOf(job) === project);
   return jobs.every(({ Namespace }) => Namespace === jobs[0]?.Namespace) ? jobs : [];
 }
-
-/** The batch jobs among these that still have to be stopped. A schedule itself runs nothing. */
-export const runsOf = (jobs: readonly ProjectJobRow[]): ProjectJobRow[] =>
-  jobs.filter(({ Type, Periodic, Stop, Status }) => Type === "batch" && !Periodic && !Stop && Status !== "dead");

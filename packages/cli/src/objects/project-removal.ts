@@ -50,6 +50,18 @@ async function deleteOneOffValues(invocation: Invocation, { ID, Namespace }: Nam
   }
 }
 
+/** A migration, a launch or a one-off command that has not ended. A schedule itself runs nothing. */
+const isLiveRun = ({ Type, Periodic, Status }: ProjectJobRow): boolean =>
+  Type === "batch" && !Periodic && Status !== "dead";
+
+/**
+ * What `job stop PROJECT` does first, because the servers keep the services for the runs that are stopped already. The
+ * schedules come last: `job start` starts those that were stopped after the main job.
+ */
+export async function stopRuns({ api }: Invocation, project: string, jobs: readonly ProjectJobRow[]): Promise<void> {
+  for (const job of jobs) if (job.ID !== project && isLiveRun(job)) await api.request("deregisterJob", byId(job));
+}
+
 /** What `job stop PROJECT` does after it has stopped or purged the job of that name, if there is one. */
 export async function stopRestOfProject(
   invocation: Invocation,
@@ -61,7 +73,8 @@ export async function stopRestOfProject(
   if (purges) await deleteValues(invocation, project);
   // A batch job that has finished is the record that it need not run again, so only a purge removes it.
   for (const job of jobs.filter(({ ID, Status }) => ID !== project.ID && (purges || Status !== "dead"))) {
-    await (purges ? purgeProjectJob(invocation, job) : api.request("deregisterJob", byId(job)));
+    if (purges) await purgeProjectJob(invocation, job);
+    else if (!isLiveRun(job)) await api.request("deregisterJob", byId(job));
     if (!job.ParentID) invocation.note(`Job "${job.ID}" of the project ${purges ? "purged" : "stopped"}`);
   }
   if (purges) await deleteOneOffValues(invocation, project);

@@ -6,13 +6,10 @@ import type { Invocation } from "../invocation.js";
 import { byId } from "../request.js";
 import { isUnreachable } from "../waiting/unreachable.js";
 import { wait, waitingFor } from "../waiting/wait.js";
-import { findProject, type ProjectJobRow, runsOf } from "./project-jobs.js";
 import { undefinedIfDenied } from "./resolve.js";
 
 /** For a stop to reach the nodes, and for their reports. */
 const MARGIN_MS = 15_000;
-/** A schedule can launch another run during each wait. */
-const ROUNDS_MAX = 3;
 
 export interface OrderedStop {
   readonly given: string;
@@ -43,31 +40,9 @@ export async function dependentsFirst({ api }: Invocation, names: readonly strin
   }));
 }
 
-/** Stops the migrations, launches and one-off commands of a Compose project. Resolves with its jobs after that. */
-export async function stopRuns(
-  invocation: Invocation,
-  project: string,
-  jobs: ProjectJobRow[],
-): Promise<ProjectJobRow[]> {
-  const { api, flags } = invocation;
-  for (let round = 0; round < ROUNDS_MAX && runsOf(jobs).length > 0; round++) {
-    const stopped: Job[] = [];
-    for (const run of runsOf(jobs)) {
-      // A one-off command purges its own job when it ends.
-      const job = await api.find("getJob", byId(run)).catch(undefinedIfDenied);
-      await api.request("deregisterJob", byId(run));
-      if (!run.ParentID && !flags.switch("purge")) invocation.note(`Job "${run.ID}" of the project stopped`);
-      if (job) stopped.push(job);
-    }
-    await awaitExits(invocation, stopped);
-    jobs = await findProject(api, project);
-  }
-  return jobs;
-}
-
 /** A task that outlasts all its timeouts waits for its container engine, and must not keep the other jobs running. */
 export async function awaitExits(invocation: Invocation, jobs: readonly Job[]): Promise<void> {
-  const limitMs = Math.max(0, ...jobs.map(longestStopMs));
+  const limitMs = jobs.reduce((longest, job) => Math.max(longest, longestStopMs(job)), 0);
   await wait(invocation, async (state) => {
     for (const job of state.hasLasted(limitMs) ? [] : jobs) {
       const all = (await invocation.api.find("listJobAllocations", byId(job, { all: true }))) ?? [];

@@ -1,3 +1,4 @@
+import { isSameProject, projectJobsIn } from "@steppe/scheduler";
 import { jobKey, jobKeyOf, type ReadView, versionKey } from "@steppe/state";
 import {
   type Allocation,
@@ -14,15 +15,9 @@ import {
   serverTerminal,
 } from "@steppe/structs";
 
-/** The ID of each job of a project begins with at least so much of the project's name. */
-const PROJECT_PREFIX_LENGTH = 56;
-
 const serviceOf = ({ Meta, TaskGroups }: Job): string | undefined => Meta?.[ONE_OFF_META] ?? TaskGroups[0]?.Name;
 
 const isLaunchOrCommand = ({ ParentID, Meta }: Job): boolean => ParentID !== "" || Meta?.[ONE_OFF_META] !== undefined;
-
-const isSameProject = (a: Job, b: Job): boolean =>
-  a.Namespace === b.Namespace && a.Meta?.[PROJECT_META] === b.Meta?.[PROJECT_META];
 
 /**
  * The exclusive runs of a job, or of its launches, whose end these nodes have not reported. The status of a job does
@@ -51,16 +46,13 @@ export function unendedLaunch(view: ReadView, job: Job): string | undefined {
  * their creation decides, so two runs never wait for each other. The scheduler orders those of one job.
  */
 export function earlierRivals(view: ReadView, run: Allocation): Allocation[] {
-  const prefix = jobKey(run.Namespace, run.Job.Meta?.[PROJECT_META]?.slice(0, PROJECT_PREFIX_LENGTH) ?? "");
-  const runsIn = (table: "jobs" | "allocJobs"): Job[] =>
-    [...view.withPrefix(table, prefix)].filter((job) => isComposeRun(job) && isSameProject(run.Job, job));
+  const runsIn = (table: "jobs" | "allocJobs"): Job[] => projectJobsIn(view, table, run.Job).filter(isComposeRun);
   const jobs = runsIn("jobs");
   const owners = jobs.filter((job) => !isLaunchOrCommand(job));
   const isRival = (other: Job): boolean =>
     serviceOf(run.Job) === serviceOf(other) ||
     mayRename(view, owners, run.Job, other) ||
     mayRename(view, owners, other, run.Job);
-  // A purged job stays in `allocJobs` for as long as it has allocations.
   const rivals = [...jobs, ...runsIn("allocJobs")].filter((job) => job.ID !== run.JobID && isRival(job));
   return [...new Set(rivals.map(({ Namespace, ID }) => jobKey(Namespace, ID)))]
     .flatMap((key) => view.byIndex("allocations", "byJob", key))

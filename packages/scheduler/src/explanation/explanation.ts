@@ -9,6 +9,7 @@ import {
   DeploymentStatus,
   describeAwaited,
   evalTerminal,
+  EvalTrigger,
   type Evaluation,
   isParameterized,
   isPeriodic,
@@ -296,8 +297,10 @@ function notes(view: ReadView, job: Job): string[] {
     if (note) found.push(note);
   }
   for (const evaluation of view.byIndex("evaluations", "byJob", key)) {
-    if (evaluation.WaitUntil && !evalTerminal(evaluation))
-      found.push(`evaluation ${evaluation.ID} (${evaluation.TriggeredBy}) waits until ${evaluation.WaitUntil}`);
+    if (!evaluation.WaitUntil || evalTerminal(evaluation)) continue;
+    if (evaluation.TriggeredBy === EvalTrigger.stopOrder)
+      found.push("the groups that still run will stop when those that need them have exited");
+    else found.push(`evaluation ${evaluation.ID} (${evaluation.TriggeredBy}) waits until ${evaluation.WaitUntil}`);
   }
   const unknown = view
     .byIndex("allocations", "byJob", key)

@@ -1,7 +1,7 @@
-// The groups of a stopped job stop in the reverse order of their `depends_on`. The scheduler delays the stop, and not the
-// node, because an allocation that the servers have stopped loses its name and its place in the cluster network.
+// The groups of a stopped job stop in the reverse order of their `depends_on`. The scheduler delays the stop, and not
+// the node, because an allocation that the servers have stopped loses its name and its place in the cluster network.
 import { NS_PER_MS } from "@steppe/shared";
-import { jobKeyOf } from "@steppe/state";
+import { jobKey, jobKeyOf } from "@steppe/state";
 import {
   type Allocation,
   clientTerminal,
@@ -10,12 +10,14 @@ import {
   hasDependencies,
   hasStarted,
   isUnresponsiveNode,
+  PROJECT_META,
   stopsBefore,
   stopTimeMs,
   terminalStatus,
 } from "@steppe/structs";
 
 import type { EvaluationRun } from "../evaluation-run.js";
+import { projectJobsIn } from "../project-jobs.js";
 import { evaluateAfterAbout } from "./follow-ups.js";
 
 /** For each group's stop to reach its nodes, and for the reports of the exits. */
@@ -28,36 +30,52 @@ const POLL_MS = { least: 256, most: 16_384 };
  */
 export function holdDependencies(run: EvaluationRun): ReadonlySet<Allocation> {
   const { view, allocs, context } = run;
-  if (run.activeJob || !allocs.some(({ Job }) => hasDependencies(Job))) return new Set();
-  const present = allocs.filter((alloc) => {
+  if (run.activeJob || allocs.every(terminalStatus)) return new Set();
+  const mayYetExit = (alloc: Allocation): boolean => {
     const node = clientTerminal(alloc) ? undefined : view.get("nodes", alloc.NodeID);
     return node !== undefined && !isUnresponsiveNode(node);
-  });
-  const kinds = byGroupAndVersion(present);
-  const samples = kinds.map(([first]) => first);
-  const comesFirst = stopsBefore(samples);
-  const needed = kinds.filter(([first]) => samples.some((other) => comesFirst(other, first))).flat();
+  };
+  const [present, runs] = [allocs.filter(mayYetExit), stoppedRuns(run)];
+  // A one-off command can use any service.
+  const needed = runs.some(mayYetExit) ? present : neededAmong(present);
   // An operator's `alloc stop`, and a drain, end the wait of that allocation.
   const held = needed.filter((one) => !terminalStatus(one) && hasStarted(one) && !one.DesiredTransition?.Migrate);
   const waitedMs = held.length > 0 ? context.nowMs - stoppedAtMs(run) : Infinity;
-  if (waitedMs >= limitMs(allocs)) return new Set();
+  if (waitedMs >= limitMs([...allocs, ...runs])) return new Set();
   const delayMs = Math.min(Math.max(waitedMs / 4, POLL_MS.least), POLL_MS.most);
   evaluateAfterAbout(run, delayMs, EvalTrigger.stopOrder);
   return new Set(held);
 }
 
-function byGroupAndVersion(allocs: readonly Allocation[]): [Allocation, ...Allocation[]][] {
-  const kinds = Map.groupBy(allocs, ({ Job, TaskGroup }) => `${Job.CreateIndex}/${Job.Version}/${TaskGroup}`);
-  return [...kinds.values()] as [Allocation, ...Allocation[]][];
+function neededAmong(allocs: readonly Allocation[]): Allocation[] {
+  if (!allocs.some(({ Job }) => hasDependencies(Job))) return [];
+  const byKind = Map.groupBy(allocs, ({ Job, TaskGroup }) => `${Job.CreateIndex}/${Job.Version}/${TaskGroup}`);
+  const kinds = [...byKind.values()] as [Allocation, ...Allocation[]][];
+  const samples = kinds.map(([first]) => first);
+  const comesFirst = stopsBefore(samples);
+  return kinds.filter(([first]) => samples.some((other) => comesFirst(other, first))).flat();
 }
 
-/** A purge leaves only its evaluation. */
+/** For the main job of a Compose project: the allocations of its migrations, launches and commands that are stopped. */
+function stoppedRuns({ view, allocs }: EvaluationRun): Allocation[] {
+  const main = allocs.find((alloc) => !terminalStatus(alloc))?.Job;
+  if (!main || main.Meta?.[PROJECT_META] !== main.ID) return [];
+  const others = [...projectJobsIn(view, "jobs", main), ...projectJobsIn(view, "allocJobs", main)];
+  return [...new Set(others.filter(({ ID }) => ID !== main.ID).map(({ Namespace, ID }) => jobKey(Namespace, ID)))]
+    .filter((key) => view.get("jobs", key)?.Stop !== false)
+    .flatMap((key) => view.byIndex("allocations", "byJob", key));
+}
+
+/** A purge leaves only its evaluation. If that has been collected, the time counts from the oldest timer. */
 function stoppedAtMs({ job, view, evaluation }: EvaluationRun): number {
   if (job) return job.SubmitTime / NS_PER_MS;
-  const purges = view
-    .byIndex("evaluations", "byJob", jobKeyOf(evaluation))
-    .filter(({ TriggeredBy }) => TriggeredBy === EvalTrigger.jobDeregister);
-  return purges.reduce((last, { CreateTime }) => Math.max(last, CreateTime / NS_PER_MS), -Infinity);
+  const all = view.byIndex("evaluations", "byJob", jobKeyOf(evaluation));
+  const timesOf = (trigger: string): number[] =>
+    all
+      .flatMap(({ TriggeredBy, CreateTime }) => (TriggeredBy === trigger ? CreateTime / NS_PER_MS : []))
+      .sort((a, b) => a - b);
+  const [purges, timers] = [timesOf(EvalTrigger.jobDeregister), timesOf(EvalTrigger.stopOrder)];
+  return purges.at(-1) ?? timers[0] ?? -Infinity;
 }
 
 /** Enough for all groups to stop one after the other. A task that needs longer waits for a frozen container engine. */

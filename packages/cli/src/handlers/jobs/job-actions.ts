@@ -9,7 +9,7 @@ import { keyAndValue } from "../../flags.js";
 import { idText, timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { findCollectedJob } from "../../objects/collected-job.js";
-import { findProject, type ProjectJobRow, projectOf, runsOf } from "../../objects/project-jobs.js";
+import { findProject, type ProjectJobRow, projectOf } from "../../objects/project-jobs.js";
 import { resolveJob, undefinedIfDenied } from "../../objects/resolve.js";
 import { targetJob } from "../../objects/target.js";
 import { byId, type NamespacedId } from "../../request.js";
@@ -52,16 +52,16 @@ export async function stopJob(invocation: Invocation): Promise<number> {
       : names.map((given) => ({ given, dependents: [] }));
   for (const { given, dependents } of stops) {
     if (dependents.length > 0) await (await stopOrder()).awaitExits(invocation, dependents);
-    let jobs = await findProject(invocation.api, given);
+    const jobs = await findProject(invocation.api, given);
     const [first] = jobs;
-    if (waits && runsOf(jobs).length > 0) jobs = await (await stopOrder()).stopRuns(invocation, given, jobs);
+    const removal = first && (await import("../../objects/project-removal.js"));
+    await removal?.stopRuns(invocation, given, jobs);
     // A Compose project may have only batch jobs left.
     if (!first || jobs.some(({ ID }) => ID === given)) stopping.push(...(await stopOne(invocation, given)));
-    if (!first) continue;
-    const { stopRestOfProject } = await import("../../objects/project-removal.js");
+    if (!first || !removal) continue;
     // That includes dead jobs, whose lost copies may still run.
     if (waits) stopping.push(...jobs.filter(({ ID }) => ID !== given));
-    await stopRestOfProject(invocation, { ID: given, Namespace: first.Namespace }, jobs);
+    await removal.stopRestOfProject(invocation, { ID: given, Namespace: first.Namespace }, jobs);
   }
   // These waits come last, so that a task that takes long to stop delays only the jobs that it needs.
   const verdicts: Verdict[] = [];
