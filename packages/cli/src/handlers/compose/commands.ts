@@ -24,6 +24,7 @@ import { splitWarnings } from "./progress.js";
 import { Project, type Selection } from "./project.js";
 import { Release } from "./release.js";
 import { runRelease } from "./run.js";
+import { StopWatch } from "./stop-watch.js";
 import { backupChanges } from "./storage.js";
 import { changedValues, missingValues } from "./values.js";
 
@@ -38,12 +39,13 @@ export async function runJob(invocation: Invocation, selection?: Selection): Pro
   const failure = await project.check();
   if (flags.switch("output")) return printJobs(project, failure);
   if (failure) throw failure.error;
+  const stops = await StopWatch.begin(invocation, project.name);
   project.mentionVariants();
   // The lock is a variable below the job's path, which a foreign job must not get.
   const reason = foreignJobReason(project.translate(), await jobsNear(invocation.api, project.name));
   if (reason !== undefined) throw errors.invalid({ reason });
   await buildImages(project, { pushes: true });
-  return runRelease(invocation, project.name, (run) => new Release(project, run).perform());
+  return runRelease(invocation, project.name, (run) => new Release(project, run).perform(), stops);
 }
 
 /** The job as the last of `steps` registers it. A batch job that none registers stays as it is. */

@@ -20,7 +20,7 @@ import { isOutage, readThroughOutage } from "../../outage.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
 import { planOf } from "./observer.js";
 import { Progress } from "./progress.js";
-import type { Run } from "./run.js";
+import { endIfStopped, type Run } from "./run.js";
 import { deleteUnusedValues, storeValues } from "./values.js";
 
 /** The servers never collect a job with a tagged version, nor the allocations that show its outcome. */
@@ -65,7 +65,11 @@ export class Steps {
     const { wanted, observed } = await this.source.look();
     // What another run has done must not be judged, or reverted, as the outcome of this one's steps.
     await this.run.lock.check();
-    const { step, notes } = (this.#last = nextStep(wanted, observed, this.#last?.memory, this.#response));
+    const decision = nextStep(wanted, observed, this.#last?.memory, this.#response);
+    const { step, notes } = decision;
+    // A stage that follows a job sees its stop by itself. One that begins would take it for a job to start.
+    if (!this.#last || !["wait", "dryRun", "end"].includes(step.kind)) await endIfStopped(this.run);
+    this.#last = decision;
     this.#response = {};
     this.run.unreleased = () => unreleasedAt(step, wanted, observed);
     for (const note of notes) await this.#progress.print(note);
@@ -105,6 +109,7 @@ export class Steps {
         return void (await invocation.api.request("setJobStability", { id: step.jobID, body }));
       }
       case "purge":
+        this.run.stops.ignore(step.jobID);
         if (step.onlyStops) return void (await invocation.api.request("deregisterJob", { id: step.jobID }));
         await purgeProjectJob(invocation, { ID: step.jobID, Namespace: wanted.namespace });
         return invocation.out.line(`Removed the job "${step.jobID}", which this release does not have`);
