@@ -22,3 +22,23 @@ test.each([
   expect([code, out + err]).toEqual([1, expect.stringContaining('Version 1 of job "web" has failed')]);
   expect((out + err).includes("The version before it returns")).toBe(isAnnounced);
 });
+
+test("a failed deployment names the counts that its revert changes", async () => {
+  const StatusDescription = "db keeps crashing - rolling back to the services that ran before";
+  const row = { ID, JobID: "web", Namespace: "default", JobVersion: 1, Status: "failed", TaskGroups: {} };
+  const version = (Version: number, Count: number) => ({
+    Version,
+    TaskGroups: [
+      { Name: "db", Count },
+      { Name: "web", Count: 2 },
+    ],
+  });
+  const responses = {
+    [`/v1/deployment/${ID}`]: { ...row, StatusDescription },
+    "/v1/job/web/versions": { Versions: [version(2, 0), version(1, 1), version(0, 0)] },
+  };
+  const respond: RequestListener = ({ url = "" }, response) =>
+    response.setHeader("Content-Type", "application/json").end(JSON.stringify(responses[url.split("?")[0]] ?? []));
+  const { out, err } = await answeredCall(respond, ["deployment", "status", "-monitor", ID], 200);
+  expect(out + err).toContain("The version before it returns, with a count of 0 for db:");
+});

@@ -160,7 +160,7 @@ function correct(watch: Watch, current: Job, { groups, reason }: Correction, reg
   return promotionOf(watch, deployment.ID, provenGroups(main, current, groups)) ?? registration(groups);
 }
 
-/** Names the services that `current` has not taken back, and those that have old values again. */
+/** Names the services that `current` has not taken back, and those that have no copy or old values again. */
 function conclude(watch: Watch, failed: Job, current: Job, text: string): Step {
   const { main, own } = watch;
   for (const group of failed.TaskGroups.filter((each) => isKeptIn(current, each))) {
@@ -175,6 +175,8 @@ function conclude(watch: Watch, failed: Job, current: Job, text: string): Step {
             `If ${earlierImage} can still use that data, run the previous file`,
     );
   }
+  for (const { Name, Count } of current.TaskGroups)
+    if (Count === 0 && findGroup(failed, Name)?.Count) watch.say("heading", `${Name} is back at 0 copies`);
   // A health check need not use the values, so it is no reason to leave a service out.
   const withOldValues = namesOf(withOtherValues(current, failed));
   const before = versionsUpTo(main, failed).find((each) => each !== failed && !each.ComposeRelease?.IsPartial);

@@ -32,6 +32,7 @@ import {
 } from "./groups.js";
 import { type History, NO_NODE, type Observed, type Wanted } from "./model.js";
 import { firstVersionOf, releaseOf, releasesOf, rollbackTargetOf, scheduleRevisionsOf } from "./releases.js";
+import { idleLines, withRequestedCounts } from "./rollback-counts.js";
 import { registeredPlaces, registeredServer } from "./storage-places.js";
 
 export interface RollbackRequest {
@@ -49,6 +50,8 @@ export interface RollbackPlan {
   readonly target: Job;
   readonly wanted: Wanted;
   readonly lines: readonly string[];
+  /** Those of `lines` that name a service without a copy, which a healthy version does not show. */
+  readonly idleLines: readonly string[];
 }
 
 export type Rollback = { readonly refusal: string } | RollbackPlan;
@@ -75,10 +78,9 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
   if (typeof target === "string") return { refusal: `${target}. ${NAME_ONE}` };
   const lastRollbackTo = rollbackTargetOf(firstVersionOf(versions, current).ComposeRelease);
   const rollbackTo = (target === current ? lastRollbackTo : undefined) ?? target.Version;
-  const old = withUsualCanaries(adaptedGroups(target, current));
-  const isDatabase = (group: TaskGroup): boolean =>
-    group.Tasks.some((task) => registeredServer({ observed: known, groups: [] }, group, task));
+  const isDatabase = (group: TaskGroup): boolean => runsDatabase(known, group);
   const kept = current.TaskGroups.filter((group) => keeps.includes(group.Name) || isDatabase(group));
+  const old = withUsualCanaries(withRequestedCounts(versions, target, adaptedGroups(target, current), kept));
   // A database that has been renamed since takes the place of its old self, and gets that name too.
   const groups = combine(
     kept,
@@ -96,11 +98,8 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
     return storageRisk(group, current, request.allowsOldImage || asksForRollback.includes(group.Name)) ?? [];
   });
   const periodic = new Map(periodicOf(known).map((id) => [id, known.jobs.get(id)?.versions ?? []]));
-  const {
-    schedules,
-    lines: scheduleLines,
-    obstacles,
-  } = schedulesOf(request, known, scheduleRevisionsOf(versions, target, periodic), releaseOf(versions, current));
+  const [revisions, present] = [scheduleRevisionsOf(versions, target, periodic), releaseOf(versions, current)];
+  const { schedules, lines: scheduleLines, obstacles } = schedulesOf(request, known, revisions, present);
   if (risks.length + obstacles.length > 0) return { refusal: [...risks, ...obstacles].join("\n") };
   const removed = namesOf(current.TaskGroups).filter((name) => !named(groups, name));
   if (
@@ -119,17 +118,28 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
       refusal: `only ${namesOf(staying).join(", ")} ${staying.length > 1 ? "differ" : "differs"} from release ${rollbackTo}, and a rollback leaves that as it is. ${USE_FILE}`,
     };
   const hasNeverWorked = target !== current && !hasWorked(history, target);
+  const idle = idleLines(versions, target, groups, changed);
   const lines = [
     ...(hasNeverWorked && changed.length > 0 ? [`Release ${target.Version} has never been healthy`] : []),
-    ...changed.map((group) => `${group.Name} returns to ${imagesOf(group).join(", ")}`),
+    ...changed.filter(({ Count }) => Count > 0).map((group) => returnLine(group, current)),
+    ...idle,
     ...staying.map((group) => `${group.Name} stays as it is${isDatabase(group) ? ", because it is a database" : ""}`),
     ...removed.map((name) => `${name} is removed`),
     ...scheduleLines,
   ];
-  const translation = translationOf(current, groups, schedules, releaseOf(versions, current));
+  const translation = translationOf(current, groups, schedules, present);
   const nodeID = [...changed, ...groups].map(storageNodeOf).find(Boolean) ?? NO_NODE;
   const options = { rollbackTo, checkIndex: current.JobModifyIndex };
-  return { target, wanted: { translation, namespace: current.Namespace, key: "", nodeID, options }, lines };
+  const wanted = { translation, namespace: current.Namespace, key: "", nodeID, options };
+  return { target, wanted, lines, idleLines: idle };
+}
+
+const runsDatabase = (known: Known, group: TaskGroup): boolean =>
+  group.Tasks.some((task) => registeredServer({ observed: known, groups: [] }, group, task));
+
+function returnLine(group: TaskGroup, current: Job): string {
+  const count = findGroup(current, group.Name)?.Count === 0 ? `, with a count of ${group.Count} instead of 0` : "";
+  return `${group.Name} returns to ${imagesOf(group).join(", ")}${count}`;
 }
 
 /** The services and the schedules, also removed ones. */
@@ -177,7 +187,10 @@ function chooseTarget(history: History, current: Job, number: number | undefined
       ? "the last release has ended before it replaced all services"
       : chooseTarget(history, current, interruptedTo);
   }
-  if (last.revertOf !== undefined) return `release ${last.revertOf} has failed, and was reverted already`;
+  // The revert of a new count has taken back no release.
+  const failed = releases.find(({ version }) => version.Version === last.revertOf);
+  if (last.revertOf !== undefined && !failed?.isScaling)
+    return `release ${last.revertOf} has failed, and was reverted already`;
   if (releaseOf(versions, current)?.IsRollback) return current;
   const previous = releases.find(
     ({ version, outcome }) => outcome !== "reverted" && !isSameRelease(versions, version, current),

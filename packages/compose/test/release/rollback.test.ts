@@ -118,6 +118,48 @@ test("repeating a rollback that has ended while it moved a domain back finishes 
   expect(await cluster.rollBack()).toBe("web=app:1");
 });
 
+describe("a rollback of a service that was scaled to 0", () => {
+  function scale(cluster: Cluster, Count: number, fields = {}): void {
+    const [job] = cluster.versions;
+    cluster.register({ ...job, ...fields, TaskGroups: job.TaskGroups.map((group) => ({ ...group, Count })) });
+  }
+
+  async function scaledDown({ isRequestReverted = false } = {}): Promise<Cluster> {
+    const cluster = await Cluster.after([web(1)], [web(2)]);
+    scale(cluster, 0);
+    if (!isRequestReverted) return cluster;
+    scale(cluster, 1);
+    cluster.versions[0].Stable = false;
+    scale(cluster, 0, { ComposeRelease: undefined });
+    return cluster;
+  }
+
+  const linesOf = (cluster: Cluster, request = {}) => {
+    const plan = planRollback({ project: "shop", keeps: [], allowsOldImage: false, ...request }, cluster);
+    return "refusal" in plan ? plan.refusal : plan.lines;
+  };
+  const STAYS = "web stays at 0 copies. `steppe job scale shop web 1` starts it with app:1";
+
+  test("says that it stays so, and how to start it, also when repeated", async () => {
+    const cluster = await scaledDown();
+    expect(linesOf(cluster)).toEqual([STAYS]);
+    expect([await cluster.rollBack(), cluster.versions[0].TaskGroups[0].Count]).toEqual(["web=app:1", 0]);
+    expect(linesOf(cluster)).toEqual([STAYS]);
+  });
+
+  test.each([[{ version: 0 }], [{}]])("starts it if a request for a copy was reverted: %j", async (request) => {
+    const cluster = await scaledDown({ isRequestReverted: true });
+    expect(linesOf(cluster, request)).toEqual(["web returns to app:1, with a count of 1 instead of 0"]);
+    expect([await cluster.rollBack(request), cluster.versions[0].TaskGroups[0].Count]).toEqual(["web=app:1", 1]);
+  });
+
+  test("does not start it if 0 was requested after that revert", async () => {
+    const cluster = await scaledDown({ isRequestReverted: true });
+    scale(cluster, 0);
+    expect(linesOf(cluster, { version: 0 })).toEqual([STAYS]);
+  });
+});
+
 describe("a rollback", () => {
   const ASKS = `${FILES}, deploy: { update_config: { failure_action: rollback } }`;
   test.each([

@@ -137,7 +137,9 @@ async function returnToRelease(invocation: Invocation, project: string, run?: Ru
       return { wanted, observed };
     },
   }).takeAll();
-  return code === 0 ? report(invocation, await awaitOldCopies(invocation, plan.target)) : code;
+  if (code !== 0) return code;
+  for (const line of plan.idleLines) invocation.note(`Warning: ${line}`);
+  return report(invocation, await awaitOldCopies(invocation, plan.target));
 }
 
 async function refuseOldValues(invocation: Invocation, plan: RollbackPlan, observed: Observed): Promise<void> {

@@ -232,14 +232,28 @@ function monitorDeployment(
     if (deployment.Status === "successful" || hasEndedInPart(deployment)) return DONE;
     out.line();
     const all = await api.request("listJobAllocations", byId(jobOf(deployment))).catch(() => []);
-    return explainFailure(deployment, deployment.Status === "failed" ? await readAllocations() : [], all);
+    const counts = wasReverted(deployment) ? await revertedCountsText(invocation, deployment) : "";
+    return explainFailure(deployment, deployment.Status === "failed" ? await readAllocations() : [], all, counts);
   });
+}
+
+/** A revert also takes back a scaling, which can leave a group without a copy. The verdict does not depend on this. */
+async function revertedCountsText({ api }: Invocation, deployment: Deployment): Promise<string> {
+  const history = await api.request("listJobVersions", byId(jobOf(deployment))).catch(() => undefined);
+  const groupsOf = (number: number) => history?.Versions?.find(({ Version }) => Version === number)?.TaskGroups ?? [];
+  const counts = groupsOf(deployment.JobVersion + 1)
+    .filter(({ Name, Count }) =>
+      groupsOf(deployment.JobVersion).some((one) => one.Name === Name && one.Count !== Count),
+    )
+    .map(({ Name, Count }) => `${Count} for ${Name}`);
+  return counts.length > 0 ? `, with a count of ${counts.join(", ")}` : "";
 }
 
 function explainFailure(
   deployment: Deployment,
   allocations: readonly RowOf<"listDeploymentAllocations">[],
   ofJob: readonly RowOf<"listJobAllocations">[],
+  revertedCounts: string,
 ): Verdict {
   const { JobVersion, Status, StatusDescription } = deployment;
   const job = jobOf(deployment);
@@ -250,7 +264,7 @@ function explainFailure(
   const culprit = unproven.find((one) => one.DeploymentStatus?.Healthy === false) ?? unproven[0];
   const cause = culprit ? `${culprit.Name}: ${failureReason(culprit)}` : StatusDescription;
   const next = wasReverted(deployment)
-    ? `The version before it returns: ${commandFor("status", job)} shows how far that is`
+    ? `The version before it returns${revertedCounts}: ${commandFor("status", job)} shows how far that is`
     : retryAdvice(job, JobVersion, ofJob);
   return failed(`${version} has failed: ${cause}`, next, culprit);
 }
