@@ -45,7 +45,7 @@ export const CRASHING_WORKER = copyOf(
 );
 
 /** `line` is what follows `steppe compose`. Only the main job has logs. */
-export function composeCall(line: string, allocations: readonly object[]): Promise<Shown> {
+export function composeCall(line: string, allocations: readonly object[], others = {}): Promise<Shown> {
   const responses: Record<string, unknown> = {
     "/v1/jobs": [MAIN, SCHEDULE],
     "/v1/job/shop": MAIN,
@@ -53,12 +53,13 @@ export function composeCall(line: string, allocations: readonly object[]): Promi
     "/v1/job/shop/logs": { Through: STARTED_AT },
     [`/v1/job/${SCHEDULE.ID}`]: SCHEDULE,
     [`/v1/job/${SCHEDULE.ID}/logs`]: { Kind: "none", Notice: "The job has no logs: it has not run yet" },
+    ...others,
   };
   const allocation = { Job: MAIN, AllocatedResources: { Shared: {} } };
   const agent: RequestListener = ({ url = "" }, response) => {
     const path = url.replace(/\?.*/, "");
     response.setHeader("Content-Type", "application/json");
-    response.end(`${JSON.stringify(path.startsWith("/v1/allocation/") ? allocation : (responses[path] ?? []))}\n`);
+    response.end(`${JSON.stringify(responses[path] ?? (path.startsWith("/v1/allocation/") ? allocation : []))}\n`);
   };
   return answeredCall(agent, ["compose", ...wordsOf(line), "-p", "shop"], 160);
 }

@@ -44,3 +44,18 @@ test.each([
 ])("ps %s is refused", async (flags, text) => {
   expect(await ps(flags)).toMatchObject({ code: 1, err: expect.stringContaining(text) });
 });
+
+const LOST = { ...copyOf("worker", "lost", { State: "running", StartedAt }), DesiredStatus: "stop", NodeID: "n1" };
+
+test.each([
+  ["", "down", /^worker-1 .*node is down/],
+  ["-a", "down", /^worker-1 .*node is down/],
+  ["", "ready", /^worker .*not running/],
+])("ps %s shows a lost copy only while it may still run: its node is %s", async (flags, Status, row) => {
+  const Job = { TaskGroups: [{ Name: "worker", Tasks: [{ Name: "worker" }] }] };
+  const { out } = await composeCall(`ps worker ${flags}`.trim(), [LOST], {
+    "/v1/node/n1": { Status },
+    "/v1/allocation/worker-id": { ...LOST, Job, AllocatedResources: { Shared: {} } },
+  });
+  expect(out.trimEnd().split("\n").slice(1)).toEqual([expect.stringMatching(row)]);
+});

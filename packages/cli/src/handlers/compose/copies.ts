@@ -6,6 +6,8 @@ import { clientTerminal, findGroup, type Task } from "@steppe/structs";
 import { errors } from "../../errors.js";
 import { ageText, shortId } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
+import type { ProjectJobRow } from "../../objects/project-jobs.js";
+import { findLostThatMayRun } from "../../waiting/unreachable.js";
 import { type CopyStatus, NO_STATUS, STATES, statusOf } from "../jobs/copy-status.js";
 import { copyNumber, findReleased, type ReleasedProject, type ReleasedService, requireService } from "./lookup.js";
 import { warnOfSchedules } from "./unfinished-release.js";
@@ -27,9 +29,10 @@ export async function listCopies(invocation: Invocation): Promise<number> {
   const showsAll = flags.switch("all") || states.length > 0;
   const lasting = project.services.filter(({ job }) => job.Periodic ?? job.Type === "service");
   const all: Copy[] = [];
-  for (const { ID: id } of project.rows.filter(({ Status, ParentID }) => showsAll || !ParentID || Status !== "dead")) {
+  for (const { ID: id } of project.rows.filter((row) => showsAll || !isEndedLaunch(row))) {
     const allocations = await api.request("listJobAllocations", { id });
-    const live = allocations.filter((each) => !clientTerminal(each));
+    const mayRun = new Set((await findLostThatMayRun(invocation, allocations)).map(({ ID }) => ID));
+    const live = allocations.filter((each) => !clientTerminal(each) || mayRun.has(each.ID));
     for (const each of showsAll ? allocations : live)
       for (const copy of await copiesOf(invocation, each)) all.push(copy);
     for (const service of lasting.filter(({ job }) => job.ID === id))
@@ -45,6 +48,12 @@ export async function listCopies(invocation: Invocation): Promise<number> {
     await warnOfRelease(invocation, project);
   return 0;
 }
+
+/** A launch is dead also when its node does not respond. */
+const isEndedLaunch = ({ ParentID, Status, JobSummary }: ProjectJobRow): boolean =>
+  Boolean(ParentID) &&
+  Status === "dead" &&
+  Object.values(JobSummary?.Summary ?? {}).every(({ Lost, Unknown }) => !Lost && !Unknown);
 
 async function warnOfRelease(invocation: Invocation, { name, rows }: ReleasedProject): Promise<void> {
   if (!rows.some(({ ID }) => ID === name)) return;
