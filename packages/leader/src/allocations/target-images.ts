@@ -27,8 +27,9 @@ import {
   type WantedImage,
 } from "./image-pulls.js";
 
-/** How many nodes pull at once. Each pulls one image at a time. */
+/** How many nodes pull at once. */
 const NODES_MAX = 8;
+const MOVES_PER_NODE_MAX = 32;
 /** A node responds after a few seconds, also while it pulls. */
 const CALL_TIMEOUT_MS = 15_000;
 const POLL_MS = 500;
@@ -43,6 +44,9 @@ export type Readiness = "ready" | "pulling" | { readonly failure: string };
 
 /** The moves of a drain are not in the state while they pull, so `observe` must not end them. */
 const drainKey = (allocID: string): string => `drain/${allocID}`;
+
+/** Resolves with why the node lacks the image, if it does. */
+type Pull = (wanted: WantedImage) => Promise<string | undefined>;
 
 export interface Move {
   readonly allocID: string;
@@ -114,25 +118,40 @@ export class TargetImages implements Reconciler {
     return move;
   }
 
+  /** A node's moves are prepared side by side, so that a slow pull does not delay a copy whose image is there. */
   async reconcile([nodeID = ""]: readonly string[], { signal }: LoopRun): Promise<void> {
-    const moves = [...this.#moves].filter(([, move]) => move.nodeID === nodeID && move.readiness === "pulling");
-    const Attempt = this.#context.random.uuid();
-    const isWanted = (): boolean => !signal.aborted && moves.some(([id, move]) => this.#moves.get(id) === move);
-    /** By request, so that the copies of a group share one pull. */
-    const failures = new Map<string, string | undefined>();
-    const pullOnce = async (pull: WantedImage): Promise<string | undefined> => {
-      const key = JSON.stringify(pull);
-      if (!failures.has(key)) failures.set(key, await this.#pull(nodeID, { ...pull, Attempt }, isWanted, signal));
-      return failures.get(key);
-    };
-    for (const [id, move] of moves)
-      if (this.#moves.get(id) === move) move.readiness = await this.#prepare(move, pullOnce);
+    const running = new Map<Move, Promise<unknown>>();
+    while (!signal.aborted) {
+      const next = [...this.#moves]
+        .filter(([, move]) => move.nodeID === nodeID && move.readiness === "pulling" && !running.has(move))
+        .slice(0, MOVES_PER_NODE_MAX - running.size);
+      if (next.length + running.size === 0) return;
+      const pullOnce = this.#sharedPulls(nodeID, next, signal);
+      for (const [, move] of next) {
+        const prepared = this.#prepare(move, pullOnce).then((readiness) => (move.readiness = readiness));
+        running.set(
+          move,
+          prepared.finally(() => running.delete(move)),
+        );
+      }
+      await Promise.race([pause(this.#context.clock, POLL_MS, signal), ...running.values()]);
+    }
   }
 
-  async #prepare(
-    { allocID, job, nodeID }: Move,
-    pullOnce: (pull: WantedImage) => Promise<string | undefined>,
-  ): Promise<Readiness> {
+  /** The moves that begin together share the pull of an image. A later one tries again, if that has failed. */
+  #sharedPulls(nodeID: string, moves: readonly [key: string, move: Move][], signal: AbortSignal): Pull {
+    const isWanted = (): boolean => !signal.aborted && moves.some(([key, move]) => this.#moves.get(key) === move);
+    const pulls = new Map<string, ReturnType<Pull>>();
+    return (wanted) => {
+      const key = JSON.stringify(wanted);
+      const pull =
+        pulls.get(key) ?? this.#pull(nodeID, { ...wanted, Attempt: this.#context.random.uuid() }, isWanted, signal);
+      pulls.set(key, pull);
+      return pull;
+    };
+  }
+
+  async #prepare({ allocID, job, nodeID }: Move, pullOnce: Pull): Promise<Readiness> {
     const { state } = this.#context;
     const [alloc, node] = [state.get("allocations", allocID), state.get("nodes", nodeID)];
     const group = alloc && findGroup(job, alloc.TaskGroup);

@@ -32,6 +32,9 @@ const SLOW_PULL_MS = 5_000;
 /** A registry that is down takes a while to fail again, and the reason is not to alternate meanwhile. */
 const SLOW_RETRY_MS = 60_000;
 
+const PULLING = "its new node is pulling the images";
+const NO_ROOM = "no other node can take it now";
+
 /** Either the copy may stop, for a replacement on `nodeID` or else on any node, or it waits. A reason can be empty. */
 export type Departure = { readonly nodeID: string } | { readonly waitsFor: string };
 const ANYWHERE: Departure = { nodeID: "" };
@@ -44,8 +47,10 @@ interface Search {
   /** The nodes that have failed to pull, or on which the scheduler has not placed the replacement. */
   readonly tried: Set<string>;
   refusals: number;
-  /** Why the last pull has failed. From then on the copy waits for a node with the images, even if none has room. */
+  /** Why the last attempt has failed. */
   failure: string;
+  /** A node has had room. From then on the copy waits, even if none has any more: that may last only for a moment. */
+  hasHadTarget: boolean;
   step:
     | { readonly is: "planning" | "withoutRoom" }
     | { readonly is: "pulling"; readonly move: Move; readonly sinceMs: number }
@@ -89,7 +94,7 @@ export class DrainTargets implements Reconciler {
     // An older server does not know `MoveTo`.
     if (tasks.length === 0 || requiredLogVersion(state) < JOB_FEATURES_LOG_VERSION) return ANYWHERE;
     const known = this.#searches.get(alloc.ID);
-    const search = known?.job.Version === job.Version ? known : this.#begin(alloc.ID, job, tasks);
+    const search = known?.job.Version === job.Version ? known : this.#begin(alloc, job, tasks, known);
     const { step } = search;
     if (step.is === "withoutRoom") return ANYWHERE;
     if (step.is === "pulling") return this.#followPull(alloc.ID, search, step);
@@ -131,8 +136,19 @@ export class DrainTargets implements Reconciler {
     for (const [id, search] of batch) if (this.#searches.get(id) === search) this.#try(id, search, targets.get(id));
   }
 
-  #begin(id: string, job: Job, tasks: readonly Task[]): Search {
-    const search: Search = { job, tasks, tried: new Set(), refusals: 0, failure: "", step: { is: "planning" } };
+  /** The mark of an earlier leader shows that its search has had a target. */
+  #begin({ ID: id, DesiredTransition: marks }: Allocation, job: Job, tasks: readonly Task[], earlier?: Search): Search {
+    const shown = marks?.DrainWait ?? "";
+    const hasHadTarget = shown !== "" || earlier?.hasHadTarget === true;
+    const search: Search = {
+      job,
+      tasks,
+      tried: new Set(),
+      refusals: 0,
+      failure: shown,
+      hasHadTarget,
+      step: { is: "planning" },
+    };
     this.#searches.set(id, search);
     this.#replan(id, search);
     return search;
@@ -148,10 +164,13 @@ export class DrainTargets implements Reconciler {
     const nowMs = this.#context.clock.monotonicMs();
     if (nodeID !== undefined) {
       search.tried.add(nodeID);
+      search.hasHadTarget = true;
+      if (search.failure === NO_ROOM) search.failure = "";
       search.step = { is: "pulling", move: this.#images.beginForDrain(id, search.job, nodeID), sinceMs: nowMs };
-    } else if (search.failure === "") {
+    } else if (!search.hasHadTarget) {
       search.step = { is: "withoutRoom" };
     } else {
+      if (search.failure === "" || search.failure === PULLING) search.failure = NO_ROOM;
       search.tried.clear();
       search.refusals = 0;
       search.step = { is: "paused", untilMs: nowMs + PAUSE_MS };
@@ -169,7 +188,7 @@ export class DrainTargets implements Reconciler {
       return { nodeID };
     } else if (readiness === "pulling") {
       const isSlow = clock.monotonicMs() - sinceMs >= (search.failure ? SLOW_RETRY_MS : SLOW_PULL_MS);
-      if (isSlow) return { waitsFor: "its new node is pulling the images" };
+      if (isSlow) return { waitsFor: PULLING };
     } else {
       search.failure = readiness.failure;
       if (search.tried.size % FAILURES_PER_PAUSE > 0) this.#replan(id, search);

@@ -13,7 +13,7 @@ const tasksOf = (image: string) => [
 
 let cluster: BeatingCluster;
 let pulls: { node: string; Image: string }[];
-/** By node. The default is `failed`. */
+/** By image or by node. The default is `failed`. */
 let statuses: Record<string, string>;
 afterEach(() => cluster.loops.stop());
 
@@ -30,7 +30,10 @@ async function start(group = {}, { others = [B, C], logVersion = undefined } = {
   cluster.server.context.nodeAgents = {
     serve: ({ ID }, request) => {
       pulls.push({ node: ID, ...JSON.parse(request.body.toString()) });
-      const body = JSON.stringify({ Status: statuses[ID] ?? "failed", Error: "denied" });
+      const body = JSON.stringify({
+        Status: statuses[pulls.at(-1).Image] ?? statuses[ID] ?? "failed",
+        Error: "denied",
+      });
       return Promise.resolve({ status: 200, headers: {}, body });
     },
   };
@@ -161,4 +164,53 @@ test("the copy also waits while an older server is a member, which gets no unkno
   await start({}, { logVersion: 8 });
   await drain();
   expect([nodes(), cluster.live("web")[0].DesiredTransition?.DrainWait]).toEqual([[A], undefined]);
+});
+
+const setEligibility = (id: string, Eligibility: string) =>
+  cluster.server.ask("PUT", `/v1/node/${id}/eligibility`, { Eligibility });
+
+test.each([
+  ["pulling", false],
+  ["pulling", true],
+  ["failed", true],
+])(
+  "the copy keeps serving while its only target, whose pull is %s, is ineligible; new leader: %s",
+  async (status, elects) => {
+    await start({}, { others: [B] });
+    statuses[B] = status;
+    await drain();
+    await cluster.pass(3);
+    await setEligibility(B, "ineligible");
+    if (elects) cluster.elect();
+    await cluster.pass(70);
+    expect(nodes()).toEqual([A]);
+    expect(await notes()).toContain(status === "failed" ? FAILURE : "no other node can take it now");
+    statuses[B] = "present";
+    await setEligibility(B, "eligible");
+    await cluster.pass(40);
+    expect(nodes()).toEqual([B]);
+  },
+);
+
+test("the copy keeps serving if its only target is full when the pull ends", async () => {
+  const Networks = [{ ReservedPorts: [{ Label: "http", Value: 80 }] }];
+  await start({ Networks }, { others: [B] });
+  statuses[B] = "pulling";
+  await drain();
+  await cluster.run(jobOf("other", { Tasks: tasksOf("other"), Networks }));
+  statuses[B] = "present";
+  await cluster.pass(70);
+  expect([nodes(), await notes()]).toEqual([[A], expect.stringContaining("no other node can take it now")]);
+});
+
+test("a slow pull delays no other copy for the same node, also not one that asks later", async () => {
+  await start({}, { others: [] });
+  await cluster.run(jobOf("slow", { Tasks: tasksOf("slow:1") }));
+  await join(B);
+  statuses["slow:1"] = "pulling";
+  await drain();
+  expect(await notes()).toContain(FAILURE);
+  statuses["app:1"] = "present";
+  await cluster.pass(40);
+  expect([nodes(), cluster.live("slow").map(({ NodeID }) => NodeID)]).toEqual([[B], [A]]);
 });
