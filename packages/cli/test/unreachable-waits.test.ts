@@ -228,6 +228,26 @@ describe("node drain", () => {
   });
 
   test.each([
+    [
+      "pending",
+      {},
+      { code: 2, text: expect.stringContaining('"g" of job "web" is down: it was stopped although no image') },
+    ],
+    ["running", {}, { code: 0 }],
+    ["pending", { MoveTo: "other" }, { code: 0 }],
+  ])("a last copy has waited, its replacement is %s, and its marks are %j", async (ClientStatus, marks, expected) => {
+    const waiting = { ...RUNNING, DesiredTransition: { DrainWait: "no image" } };
+    const nextCopy = inTurn<object>(waiting, { ...stopped("complete"), DesiredTransition: marks });
+    const result = await run(`node drain -monitor ${NODE_ID}`, {
+      "/v1/nodes": () => [NODE],
+      [`/v1/node/${NODE_ID}`]: inTurn<object>(draining("ready"), drained("ready")),
+      [`/v1/node/${NODE_ID}/allocations`]: () => [nextCopy()],
+      "/v1/allocation/next": () => ({ ...REPLACEMENT, ClientStatus }),
+    });
+    expect(result).toMatchObject(expected);
+  });
+
+  test.each([
     ["a copy that stops", [draining("ready"), drained("ready")], [RUNNING, stopped("complete")], DONE],
     ["a copy that is lost meanwhile", [draining("ready"), drained("down")], [RUNNING, stopped("lost")], UNREACHABLE],
     ["a stopping copy that is lost", downAfterTwoLooks, [stopped("running"), stopped("lost")], UNREACHABLE],

@@ -21,6 +21,8 @@ export async function monitorDrain(invocation: Invocation, id: string): Promise<
   const { api, out, verbose } = invocation;
   const progress = (text: string): void => out.line(`${nowText()}: ${text}`);
   const known = new Map<string, Allocation>();
+  /** By allocation: the last reason for which the drain has kept it running. */
+  const kept = new Map<string, string>();
   let isComplete = false;
   let hasAdvised = false;
   /** The draining node, while allocations are leaving it. A look without a change reads it again. */
@@ -29,7 +31,9 @@ export async function monitorDrain(invocation: Invocation, id: string): Promise<
     // The node is read first, so that the allocations are at least as new as the end of the drain.
     const node = draining ?? (await api.request("getNode", { id }));
     const changes = await state.watchChanges("listNodeAllocations", { id });
-    applyChanges(changes, known, (alloc, text) => progress(`Alloc "${idText(alloc, verbose)}" ${text}`));
+    const onChange = (alloc: string, text: string): void => progress(`Alloc "${idText(alloc, verbose)}" ${text}`);
+    applyChanges(changes, known, onChange);
+    if (!invocation.flags.switch("force")) noteKeptCopies(known, kept, onChange);
     const live = [...known.values()].filter((one) => !clientTerminal(one));
     const isMoving = "Written" in changes && changes.Written.length > 0 && live.some(serverTerminal);
     draining = isMoving && node.DrainStrategy !== null ? node : undefined;
@@ -53,8 +57,9 @@ export async function monitorDrain(invocation: Invocation, id: string): Promise<
     if (unreachable) return unreachable;
     const stranded = await findStranded(invocation, [...known.values()]);
     if (stranded === undefined) return waitingFor("the scheduler to place the replacements");
+    const cutShort = await findCutShort(invocation, known, kept);
     progress(`All allocations on node "${id}" have stopped`);
-    return judgeStranded(invocation, node, stranded);
+    return judgeStranded(invocation, node, stranded, cutShort);
   });
   return report(invocation, verdict);
 }
@@ -109,10 +114,33 @@ async function findStranded({ api }: Invocation, all: readonly Allocation[]): Pr
   return stranded;
 }
 
+/** A sentence for each last copy that has had to stop before a node had its images, and whose replacement waits. */
+async function findCutShort(
+  { api }: Invocation,
+  known: ReadonlyMap<string, Allocation>,
+  kept: ReadonlyMap<string, string>,
+): Promise<string[]> {
+  const found: string[] = [];
+  for (const [id, reason] of kept) {
+    const alloc = known.get(id);
+    if (!alloc?.NextAllocation || alloc.DesiredTransition?.MoveTo) continue;
+    const next = await api.find("getAllocation", { id: alloc.NextAllocation });
+    if (!next || next.ClientStatus === "running") continue;
+    const why = commandFor("why", jobOf(alloc));
+    found.push(`"${alloc.TaskGroup}" of job "${alloc.JobID}" is down: it was stopped although ${reason}. See ${why}`);
+  }
+  return found;
+}
+
 const isLater = (time: string | null | undefined): boolean => Date.parse(time ?? "") > Date.now();
 
 /** `-force` asks only for an empty node. Every other drain also asks that its services run elsewhere. */
-function judgeStranded(invocation: Invocation, node: Node, stranded: readonly Allocation[]): Verdict {
+function judgeStranded(
+  invocation: Invocation,
+  node: Node,
+  stranded: readonly Allocation[],
+  cutShort: readonly string[],
+): Verdict {
   const enable = `\`steppe node eligibility -enable ${idText(node.ID, false)}\``;
   for (const alloc of stranded) {
     const { Job, JobID, TaskGroup } = alloc;
@@ -122,14 +150,30 @@ function judgeStranded(invocation: Invocation, node: Node, stranded: readonly Al
       : `has found no other node: see ${commandFor("why", jobOf(alloc))}`;
     invocation.note(`Warning: "${TaskGroup}" of job "${JobID}" ${problem}`);
   }
-  if (stranded.length === 0 || invocation.flags.switch("force")) return DONE;
+  for (const text of cutShort) invocation.note(`Warning: ${text}`);
+  const count = stranded.length + cutShort.length;
+  if (count === 0 || invocation.flags.switch("force")) return DONE;
   return unfinished(
-    `The node is empty, but ${stranded.length} group(s) lack a replacement`,
-    `Make room on another node, or after the maintenance run ${enable}`,
+    `The node is empty, but ${count} group(s) lack a replacement`,
+    `${stranded.length > 0 ? "Make room on another node" : "Let another node get the images"}, or after the maintenance run ${enable}`,
   );
 }
 
-/** Updates `known` from a whole list or from its changes, and reports each new status and reason to wait. */
+/** Reports each new reason for which a last copy waits, and records it in `kept`. */
+function noteKeptCopies(
+  known: ReadonlyMap<string, Allocation>,
+  kept: Map<string, string>,
+  onChange: (id: string, text: string) => void,
+): void {
+  for (const [id, allocation] of known) {
+    const reason = allocation.DesiredTransition?.DrainWait;
+    if (!reason || isLeaving(allocation) || reason === kept.get(id)) continue;
+    kept.set(id, reason);
+    onChange(id, `(${allocation.Name}) is the last copy that serves, and keeps running because ${reason}`);
+  }
+}
+
+/** Updates `known` from a whole list or from its changes, and reports each new status. */
 function applyChanges(
   changes: ListResponse<Allocation>,
   known: Map<string, Allocation>,
@@ -140,9 +184,6 @@ function applyChanges(
   for (const allocation of written) {
     const { ID, ClientStatus } = allocation;
     const before = known.get(ID)?.ClientStatus;
-    const reason = allocation.DesiredTransition?.DrainWait;
-    if (reason && !isLeaving(allocation) && reason !== known.get(ID)?.DesiredTransition?.DrainWait)
-      onChange(ID, `(${allocation.Name}) is the last copy that serves, and keeps running because ${reason}`);
     known.set(ID, allocation);
     if (before !== undefined && before !== ClientStatus) onChange(ID, `status ${before} -> ${ClientStatus}`);
   }
