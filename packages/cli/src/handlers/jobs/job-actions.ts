@@ -38,7 +38,7 @@ async function follow(
 }
 
 /** It loads all of `@steppe/structs`, which the stop of one plain job does not need. */
-const stopOrder = () => import("../../objects/stop-order.js");
+const stopOrder = () => import("./stop-order.js");
 
 export async function stopJob(invocation: Invocation): Promise<number> {
   if (invocation.flags.switch("queued")) return stopQueued(invocation);

@@ -2,11 +2,11 @@
 import { dependenciesOf, type Job, stopsBefore, stopTimeMs } from "@steppe/structs";
 import { clientTerminal } from "@steppe/structs/status";
 
-import type { Invocation } from "../invocation.js";
-import { byId } from "../request.js";
-import { isUnreachable } from "../waiting/unreachable.js";
-import { wait, waitingFor } from "../waiting/wait.js";
-import { undefinedIfDenied } from "./resolve.js";
+import type { Invocation } from "../../invocation.js";
+import { undefinedIfDenied } from "../../objects/resolve.js";
+import { byId } from "../../request.js";
+import { isUnreachable } from "../../waiting/unreachable.js";
+import { wait, waitingFor } from "../../waiting/wait.js";
 
 /** For a stop to reach the nodes, and for their reports. */
 const MARGIN_MS = 15_000;
