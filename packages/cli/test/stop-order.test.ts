@@ -70,8 +70,9 @@ test("a job stops when the named jobs that need it have exited", async () => {
   ]);
 });
 
-test("-detach waits for nothing", async () => {
-  expect(await stop("-detach db api", CHAIN)).toEqual(["stop db", "stop api"]);
+test("-detach waits only for a job that needs another of them", async () => {
+  expect(await stop("-detach db api docs", CHAIN)).toEqual(["stop api", "stop docs", "exit api", "stop db"]);
+  expect(await stop("-detach db docs", CHAIN)).toEqual(["stop db", "stop docs"]);
 });
 
 test("a task that outlasts its timeouts does not keep the other job running", async () => {

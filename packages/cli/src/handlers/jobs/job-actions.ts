@@ -43,11 +43,10 @@ const stopOrder = () => import("./stop-order.js");
 export async function stopJob(invocation: Invocation): Promise<number> {
   if (invocation.flags.switch("queued")) return stopQueued(invocation);
   const stopping: Stopping[] = [];
-  const waits = !invocation.flags.switch("detach");
   // After a purge, a repeated ID would be taken for the prefix of another job.
   const names = [...new Set(invocation.args)];
   const stops =
-    waits && names.length > 1
+    names.length > 1
       ? await (await stopOrder()).dependentsFirst(invocation, names)
       : names.map((given) => ({ given, dependents: [] }));
   for (const { given, dependents } of stops) {
@@ -60,7 +59,7 @@ export async function stopJob(invocation: Invocation): Promise<number> {
     if (!first || jobs.some(({ ID }) => ID === given)) stopping.push(...(await stopOne(invocation, given)));
     if (!first || !removal) continue;
     // That includes dead jobs, whose lost copies may still run.
-    if (waits) stopping.push(...jobs.filter(({ ID }) => ID !== given));
+    if (!invocation.flags.switch("detach")) stopping.push(...jobs.filter(({ ID }) => ID !== given));
     await removal.stopRestOfProject(invocation, { ID: given, Namespace: first.Namespace }, jobs);
   }
   // These waits come last, so that a task that takes long to stop delays only the jobs that it needs.
