@@ -59,8 +59,9 @@ async function run(command: string, routes: Routes): Promise<{ code: number; tex
     hasWritten ||= method !== "GET";
     const route =
       all[url.replace(/\?.*/, "")] ?? (() => (method === "GET" ? [] : { EvalID: "e", EvalCreateIndex: 10 }));
-    response.setHeader("Content-Type", "application/json");
-    response.end(JSON.stringify(route(hasWritten)));
+    const body = route(hasWritten);
+    response.writeHead(body === undefined ? 404 : 200, { "Content-Type": "application/json" });
+    response.end(JSON.stringify(body));
   };
   const { code, out, err } = await answeredCall(agent, command.split(" "), 160);
   return { code, text: out + err };
@@ -215,6 +216,34 @@ describe("node drain", () => {
   const system = (alloc: object) => ({ ...alloc, Job: { ...JOB, Type: "system" } });
   const unknown = { ...RUNNING, ClientStatus: "unknown" };
   const downAfterTwoLooks = ["ready", "ready", "down"].map(drained);
+
+  const monitor = (nodes: object[], copy: object) =>
+    run(`node drain -monitor ${NODE_ID}`, {
+      "/v1/nodes": () => [NODE],
+      [`/v1/node/${NODE_ID}`]: inTurn(...nodes),
+      [`/v1/node/${NODE_ID}/allocations`]: inTurn([copy], [copy], [stopped("complete")]),
+    });
+
+  test.each([
+    [{ Sticky: true }, null, 1],
+    [{ Sticky: true, Migrate: true }, null, 0],
+    [{ Sticky: true }, { compose_project: "web" }, 0],
+  ])("with the disk %j and the meta %j, it warns %d times of files that stay", async (EphemeralDisk, Meta, count) => {
+    const Job = { ...JOB, Meta, TaskGroups: [{ Name: "g", EphemeralDisk }] };
+    const { text } = await monitor([draining("ready"), draining("ready"), drained("ready")], { ...RUNNING, Job });
+    expect(text.split("web.g[0] has a sticky disk").length - 1).toBe(count);
+  });
+
+  test("after a cancellation, it does not count a stopping copy as one that runs", async () => {
+    const cancelled = { ...drained("ready"), LastDrain: { Status: "canceled" } };
+    const { text } = await monitor([cancelled], stopped("running"));
+    expect(text).toContain("0 allocation(s) run there. 1 more had begun to move");
+  });
+
+  test("says so if the node is removed meanwhile", async () => {
+    const result = await monitor([draining("ready"), undefined], RUNNING);
+    expect(result).toEqual({ code: 1, text: expect.stringContaining("was removed during its drain") });
+  });
 
   test("says once why a last copy keeps running", async () => {
     const waiting = { ...RUNNING, DesiredTransition: { DrainWait: "the new node cannot get app:1: denied" } };

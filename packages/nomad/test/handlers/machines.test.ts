@@ -10,7 +10,7 @@ import { decode, MACHINE_ATTRIBUTE, NodeSchema } from "@steppe/structs";
 import { handlers } from "../../src/handlers/index.js";
 import { withMachine } from "../../src/handlers/machines/machines.js";
 import { checkIntroduction } from "../../src/handlers/nodes/node-introductions.js";
-import { secretOf, TestServer, uuid } from "./fixture.js";
+import { canonical, secretOf, TestServer, uuid } from "./fixture.js";
 
 const DAY_MS = 86_400_000;
 const ownKey = generateMachineKey();
@@ -209,4 +209,17 @@ test.each(["ready", "down"])("a machine that is %s and has a volume is removed o
   const refusal = await server.ask("DELETE", `/v1/cluster/machine/${id}`);
   expect(refusal).toMatchObject({ status: 409, text: expect.stringContaining("default/db  /volumes/9") });
   expect((await server.ask("DELETE", `/v1/cluster/machine/${id}?force=true`)).status).toBe(200);
+});
+
+test("the refusal to remove a busy machine names the drain to begin, or the one to wait for", async () => {
+  const id = uuid("7");
+  await put("join", applicant(await newToken(), { id }));
+  const node = decode(NodeSchema, { ID: uuid("8"), Status: "ready", Attributes: { [MACHINE_ATTRIBUTE]: id } });
+  server.apply("nodeRegister", { node, nowMs, evaluations: [] });
+  server.apply("jobRegister", { job: canonical("web"), evaluation: null });
+  server.place(server.state.get("jobs", "default\0web"), uuid("a"), node.ID);
+  const remove = async () => (await server.ask("DELETE", `/v1/cluster/machine/${id}`)).text;
+  expect(await remove()).toContain("node drain -enable");
+  await server.ask("PUT", `/v1/node/${node.ID}/drain`, { DrainSpec: { Deadline: 3600e9 } });
+  expect(await remove()).toContain("node drain -monitor");
 });

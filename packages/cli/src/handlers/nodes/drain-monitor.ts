@@ -7,6 +7,7 @@ import { clientTerminal, runsOnEveryNode, serverTerminal, wasInterrupted } from 
 
 import { idText, nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
+import { projectOf } from "../../objects/project-jobs.js";
 import { byId, jobOf } from "../../request.js";
 import { findLostThatMayRun, isUnreachable, judgeUnreachable } from "../../waiting/unreachable.js";
 import { commandFor, DONE, failed, report, unfinished, type Verdict } from "../../waiting/verdict.js";
@@ -23,18 +24,22 @@ export async function monitorDrain(invocation: Invocation, id: string): Promise<
   const known = new Map<string, Allocation>();
   /** By allocation: the last reason for which the drain has kept it running. */
   const kept = new Map<string, string>();
+  let isFirstLook = true;
   let isComplete = false;
   let hasAdvised = false;
   /** The draining node, while allocations are leaving it. A look without a change reads it again. */
   let draining: Node | undefined;
   const verdict = await wait(invocation, async (state) => {
     // The node is read first, so that the allocations are at least as new as the end of the drain.
-    const node = draining ?? (await api.request("getNode", { id }));
+    const node = draining ?? (await api.find("getNode", { id }));
+    if (!node) return failed(`Node "${id}" was removed during its drain`, "`steppe cluster health` lists what is down");
     const changes = await state.watchChanges("listNodeAllocations", { id });
     const onChange = (alloc: string, text: string): void => progress(`Alloc "${idText(alloc, verbose)}" ${text}`);
     applyChanges(changes, known, onChange);
     if (!invocation.flags.switch("force")) noteKeptCopies(known, kept, onChange);
     const live = [...known.values()].filter((one) => !clientTerminal(one));
+    if (isFirstLook) warnOfStickyDisks(invocation, live);
+    isFirstLook = false;
     const isMoving = "Written" in changes && changes.Written.length > 0 && live.some(serverTerminal);
     draining = isMoving && node.DrainStrategy !== null ? node : undefined;
     const leaving = live.filter(node.DrainStrategy === null ? isLeaving : mustLeave);
@@ -49,7 +54,7 @@ export async function monitorDrain(invocation: Invocation, id: string): Promise<
       return pending;
     }
     if (node.LastDrain?.Status !== "complete" || node.SchedulingEligibility === "eligible")
-      return notDrained(node, live.length);
+      return notDrained(node, live);
     if (!isComplete) progress(`Drain complete for node ${id}, which is ${node.SchedulingEligibility}`);
     isComplete = true;
     if (!leaving.every(isUnreachable)) return waitingForJobs(leaving);
@@ -93,10 +98,23 @@ function adviceFor(node: Node): string {
   ].join("\n");
 }
 
-function notDrained({ ID, Name, LastDrain }: Node, running: number): Verdict {
+/** A Compose service is sticky only so that it stays on its node, and has no files on that disk. */
+function warnOfStickyDisks(invocation: Invocation, live: readonly Allocation[]): void {
+  for (const { Job, TaskGroup, Name } of live) {
+    const disk = Job.TaskGroups.find((group) => group.Name === TaskGroup)?.EphemeralDisk;
+    if (Job.Type !== "service" || !disk?.Sticky || disk.Migrate || projectOf(Job) !== undefined) continue;
+    invocation.note(
+      `Warning: ${Name} has a sticky disk without \`migrate\`, so its files stay on this node, and a copy elsewhere starts empty`,
+    );
+  }
+}
+
+function notDrained({ ID, Name, LastDrain }: Node, live: readonly Allocation[]): Verdict {
+  const stopping = live.filter(serverTerminal).length;
+  const rest = stopping > 0 ? `. ${stopping} more had begun to move, and still stop` : "";
   const what = LastDrain?.Status === "canceled" ? "was cancelled" : LastDrain ? "has been undone" : "has not begun";
   return failed(
-    `The drain of node "${Name}" ${what}, and ${running} allocation(s) run there`,
+    `The drain of node "${Name}" ${what}, and ${live.length - stopping} allocation(s) run there${rest}`,
     `To empty the node, run \`steppe node drain -enable ${idText(ID, false)}\``,
   );
 }

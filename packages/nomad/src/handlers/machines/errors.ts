@@ -15,6 +15,11 @@ export const errors = defineErrors({
     message: "{name} still runs allocations: run `steppe node drain -enable {nodeID}` first, or add -force",
     status: 409,
   },
+  stillDraining: {
+    message:
+      "{name} still runs allocations: wait for its drain with `steppe node drain -monitor {nodeID}`, or add -force",
+    status: 409,
+  },
   isAwaited: {
     message:
       "{name} is disconnected, and may still run {allocation}, which has a sticky disk or `replace = false`, or is a Compose launch: bring the machine back, or add -force to give up that copy and its files",

@@ -93,7 +93,8 @@ function checkDrained({ state }: ServerContext, { ID, Name }: Machine): void {
     const awaiting = node.Status === NodeStatus.disconnected && allocs.find(isTiedToNode);
     if (awaiting) throw errors.isAwaited({ name: Name, allocation: awaiting.Name });
     if (isUnreachableNode(node) || allocs.every(clientTerminal)) continue;
-    throw errors.notDrained({ name: Name, nodeID: node.ID.slice(0, 8) });
+    const names = { name: Name, nodeID: node.ID.slice(0, 8) };
+    throw node.DrainStrategy ? errors.stillDraining(names) : errors.notDrained(names);
   }
 }
 
