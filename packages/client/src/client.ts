@@ -4,8 +4,8 @@ import * as path from "node:path";
 
 import { createDrivers, describeDrivers } from "@steppe/drivers";
 import { ContainerCgroups, MemoryDirectories } from "@steppe/linux";
-import { type Clock, errorMessage, inBackground, type Logger, must, NS_PER_MS, sleep } from "@steppe/shared";
-import { isIngressAllocation, type Node, nodeToken, USAGE_SLOT_MS } from "@steppe/structs";
+import { type Clock, errorMessage, inBackground, type Logger, must, pause } from "@steppe/shared";
+import { type Node, nodeToken, USAGE_SLOT_MS } from "@steppe/structs";
 
 import { NodeBackups, type NodeBackupsOptions } from "./backup/node-backups.js";
 import type { Client, ClientOptions, ClientStats } from "./client-interface.js";
@@ -33,6 +33,7 @@ import { followServers } from "./node/follow-servers.js";
 import { interruptAllocations } from "./node/machine-shutdown.js";
 import { createMonitors } from "./node/monitors.js";
 import { NodeMetadata } from "./node/node-metadata.js";
+import { drainOwnNode } from "./node/own-drain.js";
 import type { AllocationRunner } from "./runners/allocation-runner.js";
 import type { AssignmentWatch } from "./servers/assignment-watch.js";
 import { connect, type Connection, type OwnNode } from "./servers/connection.js";
@@ -66,10 +67,10 @@ const STATS_BEFORE_START: ClientStats = {
 };
 
 const DEFAULT_VERSIONS = { nomad: "1.10.5", steppe: "0.2.0" };
-const DRAIN_POLL_MS = 200;
-const DRAIN_GRACE_MS = 60_000;
 /** How long a stopping agent tries to send its last updates to the servers. */
 const FINAL_FLUSH_MS = 3_000;
+/** For this long after the start, a shutdown waits for the recovery of tasks. With a broken engine that never ends. */
+const RECOVERY_MAX_MS = 10_000;
 
 /** Creates a node agent. It does nothing until `start` is called. */
 export function createClient(options: ClientOptions): Client {
@@ -106,6 +107,7 @@ class NodeAgent implements Client {
   readonly #ready = Promise.withResolvers<void>();
   #parts: Parts | undefined;
   #stopped: Promise<void> | undefined;
+  #restoredAtMs = 0;
 
   constructor(options: ClientOptions) {
     this.#options = options;
@@ -154,6 +156,7 @@ class NodeAgent implements Client {
     parts.rotator.start();
     // Restore before contacting a server, because the allocations that it assigns may be running already.
     await parts.allocations.restore(parts.store.entries());
+    this.#restoredAtMs = this.#options.clock.monotonicMs();
     // No `await` may come between: a task that the watchdog has stopped would be taken for crashed or finished.
     parts.contact.start();
     parts.consul?.start(parts.node, () => parts.registration.renew());
@@ -175,31 +178,7 @@ class NodeAgent implements Client {
   }
 
   async drain(): Promise<void> {
-    const { config, clock, logger } = this.#options;
-    const { drain_on_shutdown: drainConfig } = config;
-    if (!drainConfig || !this.#parts) return;
-    const { registration, allocations, hooks } = this.#parts;
-    const {
-      deadline: deadlineMs,
-      force,
-      ignore_system_jobs: IgnoreSystemJobs,
-    } = CLIENT.properties.drain_on_shutdown.settle(drainConfig);
-    const spec = { Deadline: force ? -1 : deadlineMs * NS_PER_MS, IgnoreSystemJobs };
-    try {
-      if (!(await registration.drain(spec))) throw new Error("the servers do not drain nodes that ask for it");
-    } catch (error) {
-      logger.warn("cannot drain the node", { error: errorMessage(error) });
-      return;
-    }
-    logger.info("the node is drained before the agent stops");
-    const startedMs = clock.monotonicMs();
-    const isPending = ({ terminal, allocation }: AllocationRunner): boolean =>
-      !terminal && !isIngressAllocation(allocation) && !(spec.IgnoreSystemJobs && /^sys/.test(allocation.Job.Type));
-    const isBusy = (): boolean =>
-      [...allocations.values()].some(isPending) ||
-      hooks.some((hook) => hook.isReleasing?.((id) => allocations.get(id)));
-    // After the deadline the servers stop the remaining allocations.
-    while (isBusy() && clock.monotonicMs() - startedMs < deadlineMs + DRAIN_GRACE_MS) await sleep(clock, DRAIN_POLL_MS);
+    if (this.#parts) await drainOwnNode({ ...this.#options, ...this.#parts });
   }
 
   async announceShutdown(): Promise<void> {
@@ -208,11 +187,17 @@ class NodeAgent implements Client {
 
   async interruptTasks(): Promise<void> {
     if (!this.#parts) return;
-    const { watch, backups, allocations, queue, services, registration } = this.#parts;
+    const { watch, backups, allocations, queue, services, registration, pool } = this.#parts;
+    const { clock } = this.#options;
     await watch.stop();
     // A backup may have paused tasks.
     await backups.slots.stop();
-    const reported = () => Promise.all([queue, services].map((sender) => sender.drain(DEREGISTRATION_WAIT_MS)));
+    // A task of an earlier agent that has not been found yet would count as stopped.
+    const recovered = Promise.all([...allocations.values()].map((runner) => runner.recovered)).then(() => undefined);
+    const leftMs = this.#restoredAtMs + RECOVERY_MAX_MS - clock.monotonicMs();
+    if (leftMs > 0) await pause(clock, leftMs, new AbortController().signal, recovered);
+    const senders = pool.addresses().length > 0 ? [queue, services] : [];
+    const reported = () => Promise.all(senders.map((sender) => sender.drain(DEREGISTRATION_WAIT_MS)));
     await interruptAllocations(allocations.values(), { ...this.#options, registration, reported });
   }
 

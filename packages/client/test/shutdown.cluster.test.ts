@@ -13,7 +13,8 @@ afterEach(stopAgents);
 async function setUp(clock = systemClock) {
   const [server, dataDir] = [await startServer(), await temporaryDirectory()];
   const config = { options: { "driver.allowlist": "raw_exec" }, cni_path: dataDir };
-  const start = () => startClient(() => [server.address], dataDir, config, undefined, undefined, clock);
+  const start = (servers = [server.address]) =>
+    startClient(() => servers, dataDir, config, undefined, undefined, clock);
   const lines = (file: string): string[] => readFileSync(`${dataDir}/${file}`, "utf8").split("\n").slice(0, -1);
   const task = (Name: string, fields: Partial<Task> = {}, exit = "exit 0"): Task => {
     const note = `echo ${Name} >>${dataDir}`;
@@ -87,4 +88,14 @@ test("interrupted work that the servers have given up meanwhile does not count a
     false,
   ]);
   expect(lines("starts")).toHaveLength(1);
+});
+
+test("a shutdown in the first moment of an agent stops the tasks of the earlier one, also without a server", async () => {
+  const { server, client, start, lines, task } = await setUp();
+  server.assign(allocation([task("t")], { type: "batch" }));
+  await until(() => lines("starts").length === 1, "the task");
+  await client.stop({ leaveTasksRunning: true });
+  const next = await start([]);
+  await next.interruptTasks();
+  expect([lines("starts"), lines("stops")]).toEqual([["t"], ["t"]]);
 });
