@@ -78,3 +78,22 @@ test("a release of only the database is not judged by a new service that keeps c
     const services = broken.services.map((each) => (each.role === "db" ? { ...each, setting: 1 } : each));
     expect(await release(team, { services, only: ["db"] })).toBe(0);
   }));
+
+test.each([false, true])("a database that keeps its crashing image fails the deployment: detached %s", (detaches) =>
+  withTeam(async (team) => {
+    const { site, command } = team;
+    await release(team, FIRST_FILE);
+    const broken = withBug(CHANGES.database(FIRST_FILE, 1), "db", "crash");
+    expect(await command.run(broken, () => undefined, detaches)).toBe(detaches ? "detached" : 1);
+    const version = currentVersion(team);
+    await site.until(() => deploymentOf(team, version)?.Status === "failed", 600_000);
+    expect(deploymentOf(team, version)).toMatchObject({ StatusDescription: "Failed because db keeps crashing" });
+    expect(currentVersion(team)).toBe(version);
+    expect(webSettings(team)).toEqual(["0", "0"]);
+
+    await site.request("PUT", "/v1/job/shop/scale", { Target: { Group: "db" }, Count: 0 });
+    const db = site.view.get("jobs", "default\0shop").TaskGroups.find(({ Name }) => Name === "db");
+    expect([db.Count, db.Tasks[0].Config.image]).toEqual([0, "postgres:15.2"]);
+    expect(await release(team, withBug(broken, "db", undefined))).toBe(0);
+  }),
+);

@@ -55,7 +55,7 @@ import { earlyPromotion } from "./promotion.js";
 import { keepsRelapsing, trackRelapses } from "./relapses.js";
 import { CORRECTION_ADVICE, obstacleOf, PLACEMENT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
 
-const CRASHES_MAX = 3;
+export const CRASHES_MAX = 3;
 const SLOW_STOP_MS = 5000;
 /** How long after the others have started a service may still crash. At its first start, they may need time. */
 const CRASH_PATIENCE_MS = { release: 10_000, firstStart: 45_000 };

@@ -1,16 +1,16 @@
 // The part of a release that needs no file. The leader runs it, so a failed release is reverted without the command.
 import { must } from "@steppe/shared";
-import type { ComposeRelease, Job, TaskGroup } from "@steppe/structs";
+import { type AllocListStub, type ComposeRelease, type Job, restartsOf, type TaskGroup } from "@steppe/structs";
 
-import { copiesOf, hasPassed } from "./copies.js";
-import { hasAutoRevert, namesOf, withOtherTasks } from "./groups.js";
+import { copiesOf, hasPassed, isHealthy } from "./copies.js";
+import { canariesOf, hasAutoRevert, namesOf, withOtherTasks } from "./groups.js";
 import type { Memory, ObservedJob, Step } from "./model.js";
 import { unpromotedGroups } from "./observation.js";
 import { keepsRelapsing, trackRelapses } from "./relapses.js";
 import { failedReleaseOf } from "./releases.js";
 import { type Correction, correctionOf, isDue } from "./resumption.js";
 import { provenGroups, revertOf } from "./revert.js";
-import { isRevertedFor, judgeAndObserve, type Verdict } from "./rollout.js";
+import { CRASHES_MAX, isRevertedFor, judgeAndObserve, type Verdict } from "./rollout.js";
 import { Watch } from "./watch.js";
 
 export { canEndInPart, groupsLeftOut } from "./partial-end.js";
@@ -74,7 +74,21 @@ function failureOfRelease(watch: ServerWatch, verdict: Verdict | Step): Failure 
   const isGivenUp = verdict === "failed" || (typeof verdict !== "string" && verdict.kind === "end");
   const hasCommandHadTime = watch.lastedMs("failed", verdict === "failed") >= COMMAND_LEAD_MS;
   if (hasCommandHadTime && revertOf(watch, watch.version)) return must(watch.own.failure, "the version has failed");
-  return failureByRelapse(watch, isGivenUp ? relapsingGroups(watch) : []);
+  const crashing = hasCommandHadTime ? crashingGroups(watch) : [];
+  return failureByRelapse(watch, isGivenUp ? relapsingGroups(watch, crashing) : []);
+}
+
+/**
+ * The groups that crash at every start in a release that has failed without a revert. Until its deadline, their
+ * deployment would refuse a new count, such as 0 to repair the data. A failure would stop canaries, so theirs waits.
+ */
+function crashingGroups({ main, version, release, own }: ServerWatch): string[] {
+  // The crashes may end when a node is back. After a new password, only the rest of the rollout mends the old copies.
+  if (own.failure?.code !== 1 || own.failure.absentNode || release.IsPasswordChange) return [];
+  const isCrashing = (copy: AllocListStub): boolean =>
+    copy.JobVersion === version.Version && !isHealthy(copy) && restartsOf(copy) >= CRASHES_MAX;
+  const groups = version.TaskGroups.filter((group) => canariesOf(group) === 0 && !hasPassed(main, version, group.Name));
+  return namesOf(groups).filter((name) => copiesOf(main, name).some(isCrashing));
 }
 
 function failureByRelapse(watch: ServerWatch, groups: readonly string[]): Failure | undefined {
@@ -86,11 +100,14 @@ function failureByRelapse(watch: ServerWatch, groups: readonly string[]): Failur
  * The groups that keep crashing after they were healthy, once only they hold up the deployment. Each return to health
  * counts as progress, so without a revert their canaries would get requests for ever, and other copies would pass.
  * The failure waits for the other groups, because it would cut their rollout short, or deny them a revert.
+ * The `crashing` groups count among them.
  */
-function relapsingGroups(watch: ServerWatch): string[] {
+function relapsingGroups(watch: ServerWatch, crashing: readonly string[] = []): string[] {
   const { main, version } = watch;
   const names = namesOf(version.TaskGroups.filter(({ Count }) => Count > 0));
-  const relapsing = names.filter((name) => copiesOf(main, name).some((copy) => keepsRelapsing(watch, copy)));
+  const relapsing = names.filter(
+    (name) => crashing.includes(name) || copiesOf(main, name).some((copy) => keepsRelapsing(watch, copy)),
+  );
   const { ready, late } = unpromotedGroups(main, version);
   const holdsPromotion = [...ready, ...late].some((name) => relapsing.includes(name));
   const isSettled = (name: string): boolean =>
