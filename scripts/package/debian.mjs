@@ -19,7 +19,8 @@ export function assembleDebian(tree, directory, version = manifest.version, arch
   install(tree, "usr/lib/steppe");
   install(join(root, "LICENSE"), "usr/share/doc/steppe/copyright");
   symlinkSync(`../../../lib/steppe/${NOTICES}`, join(directory, "usr/share/doc/steppe", NOTICES));
-  install(join(files, "steppe.service"), "lib/systemd/system/steppe.service");
+  for (const unit of ["steppe.service", "steppe-shutdown.service"])
+    install(join(files, unit), `lib/systemd/system/${unit}`);
   install(join(files, "podman-scope.conf"), "lib/systemd/system/libpod-.scope.d/steppe.conf");
   install(join(files, "docker-retry.conf"), "lib/systemd/system/docker.service.d/steppe.conf");
   install(join(files, "steppe.hcl"), "etc/steppe.d/steppe.hcl");

@@ -1,5 +1,5 @@
 import { type Clock, must, systemClock, systemRandom } from "@steppe/shared";
-import { createClient, type Client, type ClientStats } from "@steppe/client";
+import { createClient, type Client, type ClientOptions, type ClientStats } from "@steppe/client";
 import { CONSUL_API_VERSION } from "@steppe/consul";
 import { AuditLog, type Middleware } from "@steppe/pipeline";
 import { lockFileOf, openDataDirectory } from "@steppe/storage";
@@ -43,7 +43,13 @@ export interface RunningAgent {
   drain(): Promise<void>;
   /** Call it before `stop` if the machine shuts down. The tasks stop, and start again after the boot. */
   interruptTasks(): Promise<void>;
+  /** Whether some allocation of the node has not ended. After `stop`, its tasks may run on. */
+  hasTasks(): boolean;
   stop(options: StopOptions): Promise<void>;
+}
+
+interface IsolatedNode extends Pick<RunningAgent, "interruptTasks"> {
+  stop(): Promise<void>;
 }
 
 export interface AgentOptions extends WaitOptions {
@@ -90,7 +96,11 @@ export async function startAgent(resolved: Configuration, options: AgentOptions)
     if (configuration.client !== undefined) {
       const discovery = new NodeDiscovery(parts, configuration.client.discovery);
       stops.push(() => discovery.stop());
-      client = makeClient(parts, discovery, () => gateway?.resume());
+      client = createClient({
+        ...clientOptions(parts),
+        ...serversOf(parts, discovery),
+        onReconnect: () => gateway?.resume(),
+      });
       renewal?.attachClient(client);
       if (configuration.server === undefined) {
         gateway = await ClientGateway.start(parts, client);
@@ -118,6 +128,7 @@ export async function startAgent(resolved: Configuration, options: AgentOptions)
       drain: () => client?.drain() ?? Promise.resolve(),
       interruptTasks: async () =>
         void (await Promise.all([client?.announceShutdown(), endsTasks || client?.interruptTasks()])),
+      hasTasks: () => [...(client?.allocations() ?? [])].some(({ terminal }) => !terminal),
       stop,
       reload: (changed) => reload(parts, changed),
     };
@@ -125,6 +136,21 @@ export async function startAgent(resolved: Configuration, options: AgentOptions)
     await stop({ leave: false });
     throw error;
   }
+}
+
+/**
+ * Starts only the node agent, which has no listener and knows no server. It takes over the tasks of an earlier agent,
+ * and gets no new ones.
+ */
+export async function startIsolatedNode(resolved: Configuration, options: AgentOptions): Promise<IsolatedNode> {
+  // Certificates or an audit log that cannot be opened may be the reason why no agent runs.
+  const parts = await openParts({ ...resolved, tls: undefined, audit: undefined }, options);
+  const client = createClient({ ...clientOptions(parts), servers: () => [] });
+  await client.start();
+  return {
+    interruptTasks: () => client.interruptTasks(),
+    stop: () => client.stop({ leaveTasksRunning: true }).then(() => parts.directory.close()),
+  };
 }
 
 /** Locks the data directory, and opens what the server and the node agent share. */
@@ -176,15 +202,24 @@ async function openAudit({ audit, advertise }: Configuration, logger: Logger): P
   return AuditLog.open({ settings: audit, nodeAddress: advertise.http, ...sources });
 }
 
-function makeClient(
-  { configuration, logger, clock, random, chosenServers, tls, renewal }: AgentParts,
+function serversOf(
+  { configuration, chosenServers, renewal }: AgentParts,
   discovery: NodeDiscovery,
-  onReconnect: () => void,
-): Client {
+): Pick<ClientOptions, "servers" | "onServersUnreachable" | "preferredServers"> {
   const client = must(configuration.client, "the caller has checked");
   // A server in the same process comes first, whatever the configuration lists.
   const own = configuration.server === undefined ? [] : [configuration.advertise.http];
-  return createClient({
+  return {
+    servers: () => [...chosenServers.current, ...client.servers, ...discovery.servers, ...(renewal?.servers ?? [])],
+    onServersUnreachable: () => discovery.refresh(),
+    preferredServers: () => (own.length > 0 ? own : chosenServers.current),
+  };
+}
+
+function clientOptions(parts: AgentParts): Omit<ClientOptions, "servers"> {
+  const { configuration, logger, clock, random, tls, renewal } = parts;
+  const client = must(configuration.client, "the caller has checked");
+  return {
     config: {
       ...client.file,
       plugin: client.plugin,
@@ -192,10 +227,6 @@ function makeClient(
       meta: { ...client.meta },
       vault: configuration.settings.vault,
     },
-    servers: () => [...chosenServers.current, ...client.servers, ...discovery.servers, ...(renewal?.servers ?? [])],
-    onServersUnreachable: () => discovery.refresh(),
-    preferredServers: () => (own.length > 0 ? own : chosenServers.current),
-    onReconnect,
     dataDir: configuration.dataDir,
     lockFile: lockFileOf(configuration.dataDir),
     clock,
@@ -218,5 +249,5 @@ function makeClient(
     // Report a Consul version, so that jobs with Consul services can be placed here. The servers provide the catalog.
     versions: { nomad: NOMAD_VERSION, consul: CONSUL_API_VERSION, steppe: version() },
     revision: revision(),
-  });
+  };
 }

@@ -10,6 +10,6 @@ export {
 } from "./configuration/index.js";
 export { createLogger } from "./logging/logger.js";
 export type { StopOptions } from "./parts.js";
-export { type AgentArguments, checkAgentProcess, runAgentProcess } from "./process.js";
+export { type AgentArguments, checkAgentProcess, runAgentProcess, stopLeftTasks } from "./process.js";
 export { findSavedState } from "./saved-state.js";
 export { inspectArchive, repositoryOf, verifyArchive } from "@steppe/backup";

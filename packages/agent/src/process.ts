@@ -8,7 +8,7 @@ import { BACKGROUND, errorMessage, inBackground, isDiskFull, onBackgroundError, 
 import { machineErrors } from "@steppe/access";
 import { SHUTDOWN_MAX_MS } from "@steppe/client";
 
-import { type RunningAgent, startAgent } from "./agent.js";
+import { type RunningAgent, startAgent, startIsolatedNode } from "./agent.js";
 import {
   type Configuration,
   type ConfigurationFile,
@@ -20,6 +20,7 @@ import {
   resolveConfiguration,
 } from "./configuration/index.js";
 import { checkAgentHealth } from "./health-check.js";
+import { LeftTasksFile, readLeftTasksFile } from "./left-tasks.js";
 import { backgroundErrorHandler } from "./logging/background-errors.js";
 import { createLogger } from "./logging/logger.js";
 import { ServiceManager } from "./service-manager.js";
@@ -35,6 +36,8 @@ export interface AgentArguments {
 
 /** How long a graceful stop may take before the process exits anyway. */
 const STOP_TIMEOUT_MS = 10_000;
+/** How long systemd is asked to wait for the stop of the tasks at a shutdown. */
+const INTERRUPTION_TIMEOUT_MS = SHUTDOWN_MAX_MS + 3 * STOP_TIMEOUT_MS;
 
 /** Runs an agent in this process until SIGINT, SIGTERM or a fatal error; resolves with the exit code. */
 export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Promise<number> {
@@ -46,6 +49,7 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
     const configuration = resolveConfiguration(file, mode);
     const logger = createLogger(configuration);
     const serviceManager = new ServiceManager(process.env, logger);
+    const leftTasks = new LeftTasksFile(configuration.client && !dev ? serviceManager.runtimeDirectory : "", logger);
     logWarnings(file, configuration, logger);
     const failure = Promise.withResolvers<number>();
     let interruption: Promise<void> | undefined;
@@ -73,6 +77,7 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
       stopRequested: stopRequest.signal,
       onWaiting: (reason) => {
         // The node agent runs by now, so a shutdown of the machine must stop its tasks.
+        leftTasks.write(file);
         stopRequest.listenForSignals();
         // A unit that is still starting would hold back multi-user.target, and so the rest of the boot, without limit.
         serviceManager.ready(reason);
@@ -81,6 +86,7 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
     // systemd can reload a unit that is ready, and the signal's default action would end the agent.
     reloadOnHangUp(() => started.then(reload), logger);
     const agent = await started;
+    leftTasks.write(file);
     const address = `${configuration.tls?.http === true ? "https" : "http"}://${agent.httpAddress}`;
     stopRequest.listenForSignals();
     if (!stopRequest.signal.aborted) {
@@ -89,28 +95,68 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
       logger.info(`Steppe agent ${configuration.name} (${agent.roles.join(" and ")}) listens on ${address}`);
       serviceManager.ready(`listens on ${address}`);
     }
-    const stopped = stopRequest.reason.then(async (reason) => {
-      logger.info(`${reason}: stopping`);
-      serviceManager.stopping();
-      if (reason === "removed") {
-        logger.error(machineErrors.machineRemoved({ name: configuration.name }).message);
-        // The cluster has replaced the tasks. They get their whole kill_timeout, and exit code 0 prevents a restart.
-        return agent.stop({ leave: false, killTasks: true, handOver: false }).then(() => 0);
-      }
-      const { leaveOnInterrupt, leaveOnTerminate } = configuration;
-      const leavesCluster = { leave: true, SIGINT: leaveOnInterrupt, SIGTERM: leaveOnTerminate }[reason];
-      if (leavesCluster) await serviceManager.waitFor("drains the node", agent.drain());
-      if (await serviceManager.isShuttingDown()) {
-        logger.info("The machine shuts down");
-        serviceManager.waiting("stops the tasks", SHUTDOWN_MAX_MS + 3 * STOP_TIMEOUT_MS);
-        await (interruption = agent.interruptTasks());
-      }
-      return stopOrTimeOut(agent, leavesCluster);
-    });
-    return await Promise.race([stopped, failure.promise]);
+    const interruptTasks = () => (interruption = agent.interruptTasks().then(() => leftTasks.remove()));
+    const running = { agent, configuration, serviceManager, logger, interruptTasks };
+    const stopped = stopRequest.reason.then((reason) => stopAgent(reason, running));
+    const exitCode = await Promise.race([stopped, failure.promise]);
+    if (!agent.hasTasks()) leftTasks.remove();
+    return exitCode;
   } finally {
     if (temporary !== undefined) rmSync(temporary, { recursive: true, force: true });
   }
+}
+
+interface RunningProcess extends Pick<RunningAgent, "interruptTasks"> {
+  readonly agent: RunningAgent;
+  readonly configuration: Configuration;
+  readonly serviceManager: ServiceManager;
+  readonly logger: Logger;
+}
+
+/** Resolves with the exit code. */
+async function stopAgent(reason: StopReason, running: RunningProcess): Promise<number> {
+  const { agent, configuration, serviceManager, logger } = running;
+  logger.info(`${reason}: stopping`);
+  serviceManager.stopping();
+  if (reason === "removed") {
+    logger.error(machineErrors.machineRemoved({ name: configuration.name }).message);
+    // The cluster has replaced the tasks. They get their whole kill_timeout, and exit code 0 prevents a restart.
+    return agent.stop({ leave: false, killTasks: true, handOver: false }).then(() => 0);
+  }
+  const { leaveOnInterrupt, leaveOnTerminate } = configuration;
+  const leavesCluster = { leave: true, SIGINT: leaveOnInterrupt, SIGTERM: leaveOnTerminate }[reason];
+  if (leavesCluster) await serviceManager.waitFor("drains the node", agent.drain());
+  if (await serviceManager.isShuttingDown()) {
+    logger.info("The machine shuts down");
+    serviceManager.waiting("stops the tasks", INTERRUPTION_TIMEOUT_MS);
+    await running.interruptTasks();
+  }
+  return stopOrTimeOut(agent.stop({ leave: leavesCluster }));
+}
+
+/**
+ * If the machine shuts down, stops the tasks of an agent that no longer runs, as that agent would have done. `path` is
+ * its `LeftTasksFile`. Resolves with the exit code.
+ */
+export async function stopLeftTasks(path: string): Promise<number> {
+  const configuration = resolveConfiguration(readLeftTasksFile(path), { dev: false });
+  // The log file may be on a full disk.
+  const logger = createLogger({ ...configuration, logFile: undefined });
+  const serviceManager = new ServiceManager(process.env, logger);
+  if (!(await serviceManager.isShuttingDown())) {
+    logger.info("The tasks keep running, because systemd does not shut the machine down");
+    return 0;
+  }
+  logger.info("The machine shuts down, and no agent has stopped the tasks");
+  const failure = Promise.withResolvers<never>();
+  onBackgroundError(backgroundErrorHandler(logger, systemClock, failure.reject));
+  const interrupt = async (): Promise<number> => {
+    const node = await startIsolatedNode(configuration, { logger, onFatal: failure.reject });
+    serviceManager.waiting("stops the tasks", INTERRUPTION_TIMEOUT_MS);
+    await node.interruptTasks();
+    return stopOrTimeOut(node.stop());
+  };
+  return Promise.race([interrupt(), failure.promise]);
 }
 
 /** Checks the health of the agent that runs with these arguments, and resolves with an exit code. */
@@ -165,9 +211,9 @@ class StopRequest {
 }
 
 /** Resolves with the exit code: 0 if the agent stops in time, otherwise 1. */
-async function stopOrTimeOut(agent: RunningAgent, leave: boolean): Promise<number> {
+async function stopOrTimeOut(stop: Promise<void>): Promise<number> {
   const timeout = new Promise<number>((resolve) => systemClock.after(STOP_TIMEOUT_MS, () => resolve(1), BACKGROUND));
-  return Promise.race([agent.stop({ leave }).then(() => 0), timeout]);
+  return Promise.race([stop.then(() => 0), timeout]);
 }
 
 /** Runs only after start-up, which creates little garbage. */

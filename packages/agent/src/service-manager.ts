@@ -14,16 +14,20 @@ const WAIT_EXTENSION_MS = 120_000;
  * accepted with NotifyAccess=main.
  */
 export class ServiceManager {
+  /** The service's `RuntimeDirectory`, which is empty after a boot. */
+  readonly runtimeDirectory: string | undefined;
   readonly #environment: NodeJS.ProcessEnv | undefined;
   readonly #logger: Logger;
   #watchdog: Timer | undefined;
 
   /** Removes the service manager's variables from the environment, parts of which tasks inherit. */
   constructor(environment: NodeJS.ProcessEnv, logger: Logger) {
-    const { NOTIFY_SOCKET, WATCHDOG_USEC, WATCHDOG_PID } = environment;
-    for (const name of ["NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"]) delete environment[name];
+    const { NOTIFY_SOCKET, WATCHDOG_USEC, WATCHDOG_PID, RUNTIME_DIRECTORY } = environment;
+    for (const name of ["NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID", "RUNTIME_DIRECTORY"])
+      delete environment[name];
     this.#logger = logger;
     if (!NOTIFY_SOCKET) return;
+    this.runtimeDirectory = RUNTIME_DIRECTORY?.split(":")[0];
     this.#environment = { PATH: environment["PATH"], NOTIFY_SOCKET };
     const watchdogMs = Number(WATCHDOG_USEC ?? 0) / 1000;
     const isForThisProcess = WATCHDOG_PID === undefined || Number(WATCHDOG_PID) === process.pid;

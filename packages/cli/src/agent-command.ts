@@ -23,6 +23,10 @@ export const FLAGS: Readonly<Record<string, Flag>> = {
     takes: "nothing",
     help: "only check the agent that runs with this configuration; exit code 0 or 1",
   },
+  "stop-left-tasks": {
+    takes: "text",
+    help: "for steppe-shutdown.service: at a shutdown, only stop the tasks of the agent that left this file",
+  },
   node: { takes: "text", help: "the agent's name", set: (name: string) => ({ name }) },
   region: { takes: "text", help: "the region, `global` by default", set: (region: string) => ({ region }) },
   dc: { takes: "text", help: "the datacenter, `dc1` by default", set: (datacenter: string) => ({ datacenter }) },
@@ -190,6 +194,7 @@ export function parseAgentArguments(args: readonly string[]): {
   paths: string[];
   flags: ConfigurationFile[];
   checkOnly: boolean;
+  leftTasksFile: string | undefined;
 } {
   const doubled = args
     .map((arg) => (/^-[a-z]/.test(arg) ? `-${arg}` : arg))
@@ -217,12 +222,14 @@ export function parseAgentArguments(args: readonly string[]): {
     return flag?.set === undefined ? [] : [flag.set((flag.takes === "number" ? Number(value) : value) as never)];
   });
   const [dev, checkOnly] = [values["dev"] === true, values["healthy"] === true];
-  return { dev, checkOnly, paths: (values["config"] ?? []) as string[], flags };
+  const leftTasksFile = values["stop-left-tasks"] as string | undefined;
+  return { dev, checkOnly, leftTasksFile, paths: (values["config"] ?? []) as string[], flags };
 }
 
 /** Runs an agent until it is stopped, or with -healthy checks a running one. Resolves with the exit code. */
 export async function runAgent(args: readonly string[]): Promise<number> {
-  const { checkOnly, ...parsed } = parseAgentArguments(args);
-  const { checkAgentProcess, runAgentProcess } = await import("@steppe/agent");
+  const { checkOnly, leftTasksFile, ...parsed } = parseAgentArguments(args);
+  const { checkAgentProcess, runAgentProcess, stopLeftTasks } = await import("@steppe/agent");
+  if (leftTasksFile !== undefined) return stopLeftTasks(leftTasksFile);
   return checkOnly ? checkAgentProcess(parsed) : runAgentProcess(parsed);
 }

@@ -65,8 +65,12 @@ test("-config and -healthy are no settings", () => {
   });
 });
 
+test("-stop-left-tasks is no setting", () => {
+  expect(parseAgentArguments(["-stop-left-tasks=/run/a"])).toMatchObject({ leftTasksFile: "/run/a", flags: [] });
+});
+
 test("every flag of the agent has been used", () => {
-  const used = [...SETTINGS.map(([flag]) => flag.slice(1).split("=")[0]), "config", "healthy"];
+  const used = [...SETTINGS.map(([flag]) => flag.slice(1).split("=")[0]), "config", "healthy", "stop-left-tasks"];
   expect(used.sort()).toEqual(Object.keys(FLAGS).sort());
 });
 
