@@ -14,6 +14,7 @@ import type { GarbageThresholds } from "./cluster/garbage.js";
 import { ClusterNetworkLoop } from "./cluster-network/network-loop.js";
 import { ReleaseWatcher } from "./compose/release-watcher.js";
 import { DeploymentWatcher } from "./deployments/deployment-watcher.js";
+import { ReleasePulls } from "./deployments/release-pulls.js";
 import { BlockedEvaluations } from "./evaluations/blocked-evaluations.js";
 import { DisruptionTurns } from "./evaluations/disruption-turns.js";
 import { DryRuns } from "./evaluations/dry-runs.js";
@@ -89,14 +90,24 @@ export class LeaderLoops {
     const pacer = options.pacesRounds === true ? new RoundPacer(context.clock) : undefined;
     this.#pending = new PendingEvaluations(context, this.broker);
     const { turns } = this;
-    this.#worker = new EvaluationWorker(context, this.broker, this.#pending, this.applier, this.#usages, turns, pacer);
-    this.#dryRuns = new DryRuns(context, this.#usages, (key) => this.#willBeEvaluated(key));
+    const targetImages = new TargetImages(context);
+    const pulls = new ReleasePulls(context, targetImages);
+    this.#worker = new EvaluationWorker(
+      context,
+      this.broker,
+      this.#pending,
+      this.applier,
+      this.#usages,
+      turns,
+      pulls,
+      pacer,
+    );
+    this.#dryRuns = new DryRuns(context, this.#usages, (key) => this.#willBeEvaluated(key), pulls.pullsFor);
     this.blocked = new BlockedEvaluations(context, this.broker, this.#pending, this.#dryRuns, this.#usages);
     this.#stranded = new MissedEvaluations(context, this.#dryRuns, strandedAllocations);
     const { failoverHeartbeatTTLMs: failoverTTLMs, machines } = options;
     this.heartbeats = new Heartbeats(context, { failoverTTLMs, machines });
     this.deploymentWatcher = new DeploymentWatcher(context, this.#dryRuns, this.heartbeats);
-    const targetImages = new TargetImages(context);
     const drainTargets = new DrainTargets(context, targetImages);
     this.drainer = new Drainer(context, this.applier, turns, targetImages, drainTargets);
     this.shutdowns = new NodeShutdowns(context);
@@ -120,6 +131,7 @@ export class LeaderLoops {
       this.deploymentWatcher,
       new ReleaseWatcher(context, this.heartbeats),
       targetImages,
+      pulls,
       drainTargets,
       this.drainer,
       new RestartCoordinator(context, turns),

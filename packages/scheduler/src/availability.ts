@@ -49,6 +49,10 @@ function isSilent(view: Pick<ReadView, "get">, { ClientStatus, NodeID }: Allocat
 export const isKnownToServe = (view: Pick<ReadView, "get">, alloc: Allocation, trialIndex?: number): boolean =>
   availability(alloc, trialIndex) === "serving" && !isSilent(view, alloc);
 
+/** Whether stopping this allocation may take away a copy that serves. */
+export const mayServe = (view: Pick<ReadView, "get">, alloc: Allocation): boolean =>
+  availability(alloc) !== "down" && !isSilent(view, alloc);
+
 /** The copies for a `DisruptionBudget` outside an evaluation. */
 export const withoutSilentCopies = (view: Pick<ReadView, "get">, allocs: readonly Allocation[]): Allocation[] =>
   allocs.filter((alloc) => !isSilent(view, alloc));

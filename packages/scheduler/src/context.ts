@@ -1,5 +1,5 @@
 import type { Random } from "@steppe/shared";
-import type { Evaluation, Plan, SchedulerConfig } from "@steppe/structs";
+import type { Evaluation, Job, Plan, SchedulerConfig } from "@steppe/structs";
 import { NodeSetCache } from "./nodes/node-set.js";
 import { UsageCache } from "./nodes/usage.js";
 
@@ -11,6 +11,25 @@ export interface SchedulerContext {
   readonly config?: SchedulerConfig | undefined;
   /** Shared between evaluations on the same nodes; pass the same instance each time. */
   readonly cache?: SchedulerCache;
+  /**
+   * The nodes that have been asked to pull for the replacement of an outdated copy, the oldest first. Without this
+   * function no update waits for a pull, so a plan shows what happens in the end.
+   */
+  readonly pullsFor?: ((deploymentID: string, allocID: string) => [nodeID: string, status: PullStatus][]) | undefined;
+}
+
+export type PullStatus = "pulling" | "ready" | "failed";
+
+/** A group's last serving copy, which is replaced when a node has the images of `job`. */
+export interface AwaitedPull {
+  readonly deploymentID: string;
+  readonly job: Job;
+  /** The name that the group has in `job`. */
+  readonly group: string;
+  readonly allocID: string;
+  readonly nodeID: string;
+  /** The pulls have failed, and no further node is worth trying. */
+  readonly isHopeless: boolean;
 }
 
 /** Data reused between evaluations. It is derived from the state alone and can be dropped at any time. */
@@ -27,4 +46,5 @@ export interface SchedulerResult {
   readonly evaluation: Evaluation;
   /** Blocked and delayed evaluations that follow from this one, and delayed ones that it cancels. */
   readonly createdEvaluations: Evaluation[];
+  readonly awaitedPulls?: readonly AwaitedPull[];
 }

@@ -14,7 +14,7 @@ import {
   type TaskGroup,
   makeRecord,
 } from "@steppe/structs";
-import { SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
+import { type AwaitedPull, SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
 import { unmetDependencies } from "./reconciliation/dependencies.js";
 import { describeDiskWait } from "./reconciliation/disk-wait-terms.js";
 import { keptVersions } from "./reconciliation/kept-versions.js";
@@ -60,6 +60,8 @@ export class EvaluationRun {
   readonly failedIndex = new Map<string, number>();
   /** By group: a node for which a replacement waits, because it has the sticky disk. */
   readonly awaitedDiskNodes = new Map<string, Node>();
+  /** See reconciliation/awaited-images.ts. */
+  readonly awaitedPulls: AwaitedPull[] = [];
   #failures = 0;
   #placed = 0;
   #unfinished = false;

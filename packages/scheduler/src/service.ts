@@ -96,7 +96,7 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
     yield;
   }
   if (run.standIns.length > 0 && run.deploymentID === "") evaluateAgain(run, run.builder.plan.placed.size > 0);
-  return run.finish();
+  return run.awaitedPulls.length === 0 ? run.finish() : { ...run.finish(), awaitedPulls: run.awaitedPulls };
 }
 
 /** The copies of split or merged groups stop as those of the new groups begin to serve. */

@@ -3,7 +3,6 @@ import { resolveTarget } from "@steppe/scheduler";
 import { registryLoginOf } from "@steppe/server-context";
 import { NS_PER_MS, parseDuration } from "@steppe/shared";
 import {
-  hasNodeFeature,
   type ImagePull,
   type Job,
   type Node,
@@ -11,7 +10,6 @@ import {
   resolveServiceName,
   runsContainers,
   type Task,
-  TASK_PULL_FEATURE,
   type TaskGroup,
 } from "@steppe/structs";
 
@@ -24,10 +22,6 @@ const TIMEOUT_MARGIN_MS = 60_000;
 
 export type LoginSource = Parameters<typeof registryLoginOf>[0];
 export type WantedImage = Omit<ImagePull, "Attempt">;
-
-/** A node of 0.2.0 lacks the route, and one of 0.3.0 would pull with Docker whatever driver the request names. */
-export const canPullAhead = (node: Node | undefined, { Driver }: Pick<Task, "Driver">): boolean =>
-  hasNodeFeature(node, Driver === "docker" ? "like_compose" : TASK_PULL_FEATURE);
 
 /**
  * The request for a pull like the one that the task makes. Undefined if only the task can get its image: it comes from

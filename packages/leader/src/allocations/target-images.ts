@@ -1,4 +1,4 @@
-import { canRunOn } from "@steppe/scheduler";
+import { canPullAhead, canRunOn } from "@steppe/scheduler";
 import { callNode, type ServerContext } from "@steppe/server-context";
 import { pause } from "@steppe/shared";
 import type { Change } from "@steppe/state";
@@ -17,7 +17,6 @@ import {
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
 import {
-  canPullAhead,
   IMAGE_PULL_PATH,
   imagePullOf,
   type LoginSource,
@@ -42,8 +41,8 @@ export type PullContext = LeaderContext & LoginSource & Pick<ServerContext, "nod
 /** Whether a planned move can begin. */
 export type Readiness = "ready" | "pulling" | { readonly failure: string };
 
-/** The moves of a drain are not in the state while they pull, so `observe` must not end them. */
-const drainKey = (allocID: string): string => `drain/${allocID}`;
+/** The moves of a drain or a release are not in the state while they pull, so `observe` must not end them. */
+const ownedKey = (owner: string, allocID: string): string => `${owner}/${allocID}`;
 
 /** Resolves with why the node lacks the image, if it does. */
 type Pull = (wanted: WantedImage) => Promise<string | undefined>;
@@ -52,6 +51,8 @@ export interface Move {
   readonly allocID: string;
   /** The version that the replacement gets. */
   readonly job: Job;
+  /** The name of the group in that version, if it may differ from the allocation's. */
+  readonly group?: string;
   readonly nodeID: string;
   readiness: Readiness;
 }
@@ -66,7 +67,7 @@ export class TargetImages implements Reconciler {
   readonly name = "target-images";
   readonly pace: Pace = { concurrency: NODES_MAX };
   readonly #context: PullContext;
-  /** By the ID of the allocation for a rebalance, and by `drainKey` for a drain. */
+  /** By the ID of the allocation for a rebalance, and otherwise by `ownedKey`. */
   readonly #moves = new Map<string, Move>();
   #queue: LoopQueue | undefined;
 
@@ -99,22 +100,22 @@ export class TargetImages implements Reconciler {
     const hasImages = findGroup(alloc.Job, alloc.TaskGroup)?.Tasks.some(({ Driver }) => runsContainers(Driver));
     // A node of 0.2.0 cannot pull ahead.
     if (!hasImages || !hasNodeFeature(target, "like_compose")) return "ready";
-    return this.#begin(alloc.ID, alloc.ID, alloc.Job, target.ID).readiness;
+    return this.#begin(alloc.ID, { allocID: alloc.ID, job: alloc.Job, nodeID: target.ID }).readiness;
   }
 
-  /** The caller polls the move's `readiness`, and ends it. */
-  beginForDrain(allocID: string, job: Job, nodeID: string): Move {
-    return this.#begin(drainKey(allocID), allocID, job, nodeID);
+  /** The caller polls the move's `readiness`, and ends it. It replaces the owner's earlier move of that copy. */
+  begin(owner: string, planned: Omit<Move, "readiness">): Move {
+    return this.#begin(ownedKey(owner, planned.allocID), planned);
   }
 
-  endForDrain(allocID: string): void {
-    this.#moves.delete(drainKey(allocID));
+  end(owner: string, allocID: string): void {
+    this.#moves.delete(ownedKey(owner, allocID));
   }
 
-  #begin(key: string, allocID: string, job: Job, nodeID: string): Move {
-    const move: Move = { allocID, job, nodeID, readiness: "pulling" };
+  #begin(key: string, planned: Omit<Move, "readiness">): Move {
+    const move: Move = { ...planned, readiness: "pulling" };
     this.#moves.set(key, move);
-    this.#queue?.enqueue(nodeID);
+    this.#queue?.enqueue(move.nodeID);
     return move;
   }
 
@@ -151,10 +152,10 @@ export class TargetImages implements Reconciler {
     };
   }
 
-  async #prepare({ allocID, job, nodeID }: Move, pullOnce: Pull): Promise<Readiness> {
+  async #prepare({ allocID, job, group: name, nodeID }: Move, pullOnce: Pull): Promise<Readiness> {
     const { state } = this.#context;
     const [alloc, node] = [state.get("allocations", allocID), state.get("nodes", nodeID)];
-    const group = alloc && findGroup(job, alloc.TaskGroup);
+    const group = alloc && findGroup(job, name ?? alloc.TaskGroup);
     // The caller of a rebalance chooses the target, and a pull sends it the namespace's login.
     if (!alloc || !node || !group || !canRunOn(state, { ...alloc, Job: job }, group, node))
       return { failure: "the new node does not suit its group" };

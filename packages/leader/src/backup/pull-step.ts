@@ -1,4 +1,5 @@
 // Has the new node pull the images of the volumes' users, so that no data goes to a node on which they cannot start.
+import { canPullAhead } from "@steppe/scheduler";
 import { obstacleToMove, type VolumeMove } from "@steppe/scheduler";
 import {
   type DynamicHostVolume,
@@ -10,7 +11,7 @@ import {
   type Task,
 } from "@steppe/structs";
 
-import { canPullAhead, IMAGE_PULL_PATH, imagePullOf, pullFailureOf, pullLimitMs } from "../allocations/image-pulls.js";
+import { IMAGE_PULL_PATH, imagePullOf, pullFailureOf, pullLimitMs } from "../allocations/image-pulls.js";
 import { errors } from "./errors.js";
 import { requestOfNode } from "./node-work.js";
 import { sourcesOf, type StepResult, volumeOf } from "./operation.js";

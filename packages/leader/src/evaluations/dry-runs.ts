@@ -1,4 +1,4 @@
-import { schedule, SchedulerCache, type UsageCache } from "@steppe/scheduler";
+import { schedule, SchedulerCache, type SchedulerContext, type UsageCache } from "@steppe/scheduler";
 import { jobKeyOf, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import type { Evaluation, Plan } from "@steppe/structs";
 
@@ -9,9 +9,16 @@ export class DryRuns {
   readonly #context: LeaderContext;
   readonly #usages: UsageCache;
   readonly #willBeEvaluated: (jobKey: string) => boolean;
+  readonly #pullsFor: SchedulerContext["pullsFor"];
   #cache: SchedulerCache;
 
-  constructor(context: LeaderContext, usages: UsageCache, willBeEvaluated: (jobKey: string) => boolean) {
+  constructor(
+    context: LeaderContext,
+    usages: UsageCache,
+    willBeEvaluated: (jobKey: string) => boolean,
+    pullsFor?: SchedulerContext["pullsFor"],
+  ) {
+    this.#pullsFor = pullsFor;
     this.#context = context;
     this.#usages = usages;
     this.#willBeEvaluated = willBeEvaluated;
@@ -30,7 +37,8 @@ export class DryRuns {
     if (this.#willBeEvaluated(key)) return null;
     const view = state.snapshotView();
     const config = view.get("schedulerConfig", SCHEDULER_CONFIG_KEY);
-    const { plan } = yield* schedule(view, evaluation, { nowMs: clock.nowMs(), random, config, cache: this.#cache });
+    const context = { nowMs: clock.nowMs(), random, config, cache: this.#cache, pullsFor: this.#pullsFor };
+    const { plan } = yield* schedule(view, evaluation, context);
     if (plan === null || this.#willBeEvaluated(key)) return null;
     // A real evaluation may have begun and ended while the scheduler yielded.
     return state.byIndex("evaluations", "byJob", key).some(({ ModifyIndex }) => ModifyIndex > view.index) ? null : plan;

@@ -2,6 +2,7 @@ import {
   nextEvaluation,
   schedule,
   SchedulerCache,
+  type SchedulerContext,
   type SchedulerResult,
   StopReason,
   type UsageCache,
@@ -28,6 +29,9 @@ const MAX_PLAN_ATTEMPTS = 50;
 const FAILED_FOLLOW_UP_MS = 60_000;
 const FAILED_FOLLOW_UP_SPREAD_MS = 540_000;
 
+/** The pulls that rolling updates wait for: see deployments/release-pulls.ts. */
+type Pulls = Pick<SchedulerContext, "pullsFor"> & { follow(result: SchedulerResult): void };
+
 /**
  * Runs the scheduler for ready evaluations, each on the newest state, and submits the results to the plan applier
  * without waiting: the next round starts while the previous round's plans are being committed.
@@ -38,6 +42,7 @@ export class EvaluationWorker {
   readonly #pending: PendingEvaluations;
   readonly #applier: PlanApplier;
   readonly #turns: DisruptionTurns;
+  readonly #pulls: Pulls;
   readonly #pacer: RoundPacer | undefined;
   readonly #attempts = new Map<string, number>();
   readonly #usages: UsageCache;
@@ -54,8 +59,10 @@ export class EvaluationWorker {
     applier: PlanApplier,
     usages: UsageCache,
     turns: DisruptionTurns,
+    pulls: Pulls,
     pacer?: RoundPacer,
   ) {
+    this.#pulls = pulls;
     this.#pacer = pacer;
     this.#context = context;
     this.#usages = usages;
@@ -121,7 +128,8 @@ export class EvaluationWorker {
     const startedMs = clock.monotonicMs();
     try {
       const config = view.get("schedulerConfig", SCHEDULER_CONFIG_KEY);
-      const steps = schedule(view, evaluation, { nowMs: clock.nowMs(), random, config, cache: this.#cache });
+      const { pullsFor } = this.#pulls;
+      const steps = schedule(view, evaluation, { nowMs: clock.nowMs(), random, config, cache: this.#cache, pullsFor });
       const result = await this.#slices.run(steps);
       const kind = Object.values(JobType).find((one) => one === evaluation.Type);
       if (kind && kind !== JobType.core)
@@ -138,7 +146,10 @@ export class EvaluationWorker {
     if (generation !== this.#generation) return;
     if (outcome === "outdated") return this.#requeue(evaluation);
     if (outcome === "failed") return this.#retryLater(evaluation);
-    if (outcome === "applied") return this.#finish(evaluation);
+    if (outcome === "applied") {
+      this.#pulls.follow(result);
+      return this.#finish(evaluation);
+    }
     const attempts = (this.#attempts.get(evaluation.ID) ?? 0) + 1;
     this.#attempts.set(evaluation.ID, attempts);
     if (attempts >= MAX_PLAN_ATTEMPTS) await this.#block(evaluation);

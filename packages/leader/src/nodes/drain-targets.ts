@@ -1,5 +1,5 @@
 import { requiredLogVersion } from "@steppe/peers";
-import { planRebalance } from "@steppe/scheduler";
+import { canPullAhead, planRebalance } from "@steppe/scheduler";
 import { EventLoopSlices } from "@steppe/shared";
 import { deploymentOf, jobKeyOf, lacksPromotion, type ReadView } from "@steppe/state";
 import {
@@ -15,7 +15,6 @@ import {
   terminalStatus,
 } from "@steppe/structs";
 
-import { canPullAhead } from "../allocations/image-pulls.js";
 import type { Move, TargetImages } from "../allocations/target-images.js";
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
@@ -110,7 +109,7 @@ export class DrainTargets implements Reconciler {
     for (const [id, search] of this.#searches) {
       if (polled.has(id)) continue;
       const alloc = this.#context.state.get("allocations", id);
-      this.#images.endForDrain(id);
+      this.#images.end(this.name, id);
       if (alloc?.DesiredTransition?.Migrate && !terminalStatus(alloc)) search.step = { is: "marked" };
       else this.#searches.delete(id);
     }
@@ -155,7 +154,7 @@ export class DrainTargets implements Reconciler {
   }
 
   #replan(id: string, search: Search): void {
-    this.#images.endForDrain(id);
+    this.#images.end(this.name, id);
     search.step = { is: "planning" };
     this.#queue?.enqueue(id);
   }
@@ -166,7 +165,8 @@ export class DrainTargets implements Reconciler {
       search.tried.add(nodeID);
       search.hasHadTarget = true;
       if (search.failure === NO_ROOM) search.failure = "";
-      search.step = { is: "pulling", move: this.#images.beginForDrain(id, search.job, nodeID), sinceMs: nowMs };
+      const move = this.#images.begin(this.name, { allocID: id, job: search.job, nodeID });
+      search.step = { is: "pulling", move, sinceMs: nowMs };
     } else if (!search.hasHadTarget) {
       search.step = { is: "withoutRoom" };
     } else {

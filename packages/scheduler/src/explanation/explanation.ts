@@ -11,6 +11,7 @@ import {
   evalTerminal,
   EvalTrigger,
   type Evaluation,
+  imageWaitOf,
   isParameterized,
   isPeriodic,
   type Job,
@@ -366,6 +367,8 @@ function claimNotes(run: EvaluationRun, job: Job, namesNodes: boolean): string[]
 
 function deploymentNote({ ID, Status, StatusDescription, TaskGroups }: Deployment): string | undefined {
   const unpromoted = Object.values(TaskGroups).some((group) => group.DesiredCanaries > 0 && !group.Promoted);
+  const imageWait = imageWaitOf({ Status, StatusDescription });
+  if (imageWait !== undefined) return `deployment ${ID} waits: ${imageWait}`;
   if (deploymentActive({ Status }) && unpromoted) return `deployment ${ID} waits for its canaries to be promoted`;
   if (Status === DeploymentStatus.failed)
     return `deployment ${ID} has failed (${StatusDescription}): it updates no more copies`;

@@ -9,6 +9,7 @@ import {
   terminalStatus,
 } from "@steppe/structs";
 import { allocationName } from "./allocation-row.js";
+import { imageSearchOf } from "./awaited-images.js";
 import { usesDeployments } from "./deployments.js";
 import { awaitedDiskNode } from "./disk-wait.js";
 import { type EvaluationRun, isChoice } from "../evaluation-run.js";
@@ -99,11 +100,14 @@ function* placeOne(
   }
   if (job !== newest) yield* run.loadNodes(job);
   if (takesOverResources) run.release(previous);
-  const penalized = previous && reschedules(placement) ? penalizedNodes(previous) : NO_PENALTY;
+  const search = previous && cause === "update" ? imageSearchOf(run, job, group, previous) : undefined;
+  const penalized = previous && reschedules(placement) ? penalizedNodes(previous) : (search?.failed ?? NO_PENALTY);
   const peers = placement.canary ? otherCanaries(run, job, group, previous) : undefined;
   const requiredNodeID = claim?.NodeID ?? targetNodeID;
   const placer = run.placer(job, group);
-  const preferred = requiredNodeID ? run.view.get("nodes", requiredNodeID) : preferredNode(run, group, placement);
+  const preferred = requiredNodeID
+    ? run.view.get("nodes", requiredNodeID)
+    : (preferredNode(run, group, placement) ?? search?.preferred);
   const { outcome, leaving } = yield* chooseWithRoom(run, surplus, preferred?.ID, function* () {
     const chosen = yield* placer.choose({ penalized, preferred, index, peers });
     return isChoice(chosen) ? run.withinQuota(job, group, chosen, placement.name) : chosen;
@@ -116,8 +120,10 @@ function* placeOne(
   }
   const staysOnItsNode = startsFirst && outcome.node.ID === previous?.NodeID;
   const isUselessMove = targetNodeID ? outcome.node.ID !== targetNodeID : staysOnItsNode;
+  const awaitedPull = search?.awaitedOn(outcome.node, leaving);
+  if (awaitedPull) run.awaitedPulls.push(awaitedPull);
   // The drainer drops a move that leads nowhere, or not to its target.
-  if (isUselessMove) {
+  if (isUselessMove || awaitedPull) {
     if (takesOverResources) run.retain(previous);
     return;
   }

@@ -121,6 +121,8 @@ export const DeploymentStatusDescription = {
   /** The names of the groups that are not healthy follow. */
   endedInPart: "Finished, except for",
   failedAllocations: "Failed due to unhealthy allocations",
+  /** The name of the group and the reason follow. */
+  failedPull: "Failed before it stopped the last serving copy of group",
   progressDeadline: "Failed due to progress deadline",
   pending: "Deployment is pending, waiting for peer region",
   blocked: "Deployment is complete but waiting for peer region",
@@ -132,6 +134,20 @@ export const DeploymentStatusDescription = {
 /** Whether the servers registered another version when the deployment failed. Only its description records that. */
 export const wasReverted = ({ StatusDescription }: Pick<Deployment, "StatusDescription">): boolean =>
   / - rolling (back|forward) to /.test(StatusDescription);
+
+const IMAGE_WAIT = "; the last serving copy of group ";
+
+/** Why a running deployment does not replace a copy yet, if it waits for a pull. Only its description records that. */
+export function imageWaitOf({ Status, StatusDescription }: DescribedStatus): string | undefined {
+  const at = Status === DeploymentStatus.running ? StatusDescription.indexOf(IMAGE_WAIT) : -1;
+  return at < 0 ? undefined : StatusDescription.slice(at + "; ".length);
+}
+
+/** A running deployment's description while `group` waits for a pull, or while none does. */
+export function withImageWait({ StatusDescription }: DescribedStatus, group: string | undefined): string {
+  const [plain = ""] = StatusDescription.split(IMAGE_WAIT);
+  return group === undefined ? plain : `${plain}${IMAGE_WAIT}${group} stays until the new node has pulled the images`;
+}
 
 /** Whether the servers have ended a Compose project's deployment without the unchanged services that were down. */
 export const hasEndedInPart = (deployment: Pick<Deployment, "Status" | "StatusDescription"> | undefined): boolean =>

@@ -1,0 +1,179 @@
+import { afterEach, expect, test } from "@jest/globals";
+import { NODE_FEATURES, PROJECT_META } from "@steppe/structs";
+
+import { A, B, BeatingCluster, C, jobOf } from "../nodes/beating-cluster.js";
+import { addWorker } from "../scheduling.js";
+
+const Drivers = { docker: { Detected: true, Healthy: true }, mock_driver: { Detected: true, Healthy: true } };
+const WAIT = "the last serving copy of group g stays until the new node has pulled the images";
+const FAILURE = "Failed before it stopped the last serving copy of group g: the new node cannot get app:2: denied";
+const onNode = (RTarget: string, Weight = 100) => ({
+  Affinities: [{ LTarget: "${node.unique.id}", Operand: "=", RTarget, Weight }],
+});
+
+let cluster: BeatingCluster;
+let pulls: { node: string; Image: string; Policy: string }[];
+/** By node or by policy. The default is `failed`. */
+let statuses: Record<string, string>;
+afterEach(() => cluster.loops.stop());
+
+function version(image: string, group = {}, fields = {}, Driver = "docker") {
+  const Tasks = [{ Name: "t", Driver, Config: { image }, Resources: { CPU: 10, MemoryMB: 10 } }];
+  return jobOf("web", { Tasks, ...group }, fields);
+}
+
+async function join(id: string, features = NODE_FEATURES): Promise<void> {
+  cluster.nodes.push(id);
+  const Attributes = { "kernel.name": "linux", "steppe.features": features.join() };
+  await addWorker(cluster.server, id, { Drivers, Attributes });
+}
+
+/** Runs the first version on A. */
+async function start(job = version("app:1"), features = NODE_FEATURES): Promise<void> {
+  [pulls, statuses] = [[], {}];
+  cluster = await BeatingCluster.start({ nodes: [] });
+  cluster.server.context.nodeAgents = {
+    serve: ({ ID }, request) => {
+      pulls.push({ node: ID, ...JSON.parse(request.body.toString()) });
+      const Status = statuses[pulls.at(-1).Policy] ?? statuses[ID] ?? "failed";
+      return Promise.resolve({ status: 200, headers: {}, body: JSON.stringify({ Status, Error: "denied" }) });
+    },
+  };
+  await join(A, features);
+  await cluster.run(job);
+}
+
+async function release(job = version("app:2"), seconds = 3): Promise<void> {
+  await cluster.register(job);
+  await cluster.pass(seconds);
+}
+
+const images = (): string[] => cluster.live("web").map(({ Job }) => Job.TaskGroups[0].Tasks[0].Config.image);
+const nodes = (): string[] => cluster.live("web").map(({ NodeID }) => NodeID);
+const deployment = async () => (await cluster.server.ask("GET", "/v1/job/web/deployment")).json;
+const notes = async (): Promise<string> => (await cluster.server.ask("GET", "/v1/job/web/why")).json.Notes.join("\n");
+
+async function pause(): Promise<void> {
+  const { ID } = await deployment();
+  const response = await cluster.server.ask("PUT", `/v1/deployment/pause/${ID}`, { DeploymentID: ID, Pause: true });
+  expect(response.status).toBe(200);
+}
+
+test("the last copy serves during a slow pull, also under a new leader and past the progress deadline", async () => {
+  const Update = { MinHealthyTime: 1e9, HealthyDeadline: 10e9, ProgressDeadline: 20e9 };
+  await start();
+  statuses[A] = "pulling";
+  await release(version("app:2", { Update }));
+  expect([images(), await notes()]).toEqual([["app:1"], expect.stringContaining(WAIT)]);
+  cluster.elect();
+  await cluster.pass(70);
+  expect([images(), (await deployment()).StatusDescription]).toEqual([["app:1"], `Deployment is running; ${WAIT}`]);
+  expect(cluster.loops.status().filter(({ repairs }) => repairs > 0)).toEqual([]);
+  statuses[A] = "present";
+  await cluster.pass(2);
+  expect([images(), (await deployment()).StatusDescription]).toEqual([["app:2"], "Deployment is running"]);
+});
+
+test("a pull that fails on every node fails the release, and the old copy serves on", async () => {
+  await start();
+  const [{ ID }] = cluster.live("web");
+  for (const id of [B, C]) await join(id);
+  await release();
+  expect(await deployment()).toMatchObject({ Status: "failed", StatusDescription: FAILURE });
+  expect(pulls.map(({ node }) => node).sort()).toEqual([A, B, C]);
+  expect(cluster.live("web")).toMatchObject([{ ID, ClientStatus: "running" }]);
+  expect(await notes()).toContain(FAILURE);
+});
+
+test("`auto_revert` returns to the version that runs, and keeps its copy", async () => {
+  const Update = { AutoRevert: true };
+  await start(version("app:1", { Update }));
+  const [{ ID }] = cluster.live("web");
+  await release(version("app:2", { Update }));
+  expect(cluster.live("web")).toMatchObject([{ ID, Job: { Version: 2 } }]);
+  expect(images()).toEqual(["app:1"]);
+});
+
+test("the replacement goes to the node that has pulled", async () => {
+  await start();
+  await join(B);
+  statuses[B] = "pulling";
+  await release(version("app:2", onNode(B)));
+  statuses[B] = "present";
+  await cluster.pass(2);
+  expect([images(), nodes(), new Set(pulls.map(({ node }) => node))]).toEqual([["app:2"], [B], new Set([B])]);
+});
+
+test("an image that only the old copy's node has is found there", async () => {
+  await start();
+  for (const id of [B, C]) await join(id);
+  statuses[A] = "present";
+  await release(version("app:2", onNode(B)));
+  expect([images(), nodes(), pulls.map(({ node }) => node)]).toEqual([["app:2"], [A], [B, A]]);
+});
+
+test("a renamed group waits too", async () => {
+  await start();
+  statuses[A] = "pulling";
+  await release(version("app:2", { Name: "h" }));
+  expect(images()).toEqual(["app:1"]);
+  statuses[A] = "present";
+  await cluster.pass(2);
+  expect(images()).toEqual(["app:2"]);
+});
+
+test("of copies that may all be replaced at once, only the last one waits", async () => {
+  const group = { Count: 3, Update: { MaxParallel: 3 } };
+  await start(version("app:1", group));
+  statuses[A] = "pulling";
+  await release(version("app:2", group));
+  expect(images().sort()).toEqual(["app:1", "app:2", "app:2"]);
+});
+
+test("the wait ends when the old copy no longer serves", async () => {
+  await start();
+  statuses[A] = "pulling";
+  await release();
+  const TaskStates = { t: { State: "running", Health: "unhealthy" } };
+  await cluster.report(cluster.live("web")[0], "running", { TaskStates });
+  await cluster.pass(2);
+  expect([images(), await notes()]).toEqual([["app:2"], expect.not.stringContaining(WAIT)]);
+});
+
+test.each([
+  ["a stop", () => cluster.server.ask("DELETE", "/v1/job/web")],
+  ["a return to the old file", () => cluster.register(version("app:1"))],
+  ["a pause", pause],
+])("%s ends the requests", async (_, act) => {
+  await start();
+  statuses[A] = "pulling";
+  await release();
+  expect(pulls).not.toEqual([]);
+  await act();
+  await cluster.pass(2);
+  pulls.length = 0;
+  await cluster.pass(5);
+  expect([pulls, images().includes("app:2")]).toEqual([[], false]);
+});
+
+test.each([
+  ["another copy serves", { Count: 2 }, {}, "docker"],
+  ["the group has no deployments", { Update: { MaxParallel: 0 } }, {}, "docker"],
+  ["the job is a Compose project", {}, { Meta: { [PROJECT_META]: "web" } }, "docker"],
+  ["no task is a container", {}, {}, "mock_driver"],
+])("no node is asked if %s", async (_, ...rest) => {
+  await start(version("app:1", ...rest));
+  await release(version("app:2", ...rest), 0);
+  expect([images().includes("app:2"), pulls]).toEqual([true, []]);
+});
+
+test("no node is asked if the group is down, or the node is too old to pull ahead", async () => {
+  await start();
+  await cluster.report(cluster.live("web")[0], "pending");
+  await release(version("app:2"), 0);
+  expect([images(), pulls]).toEqual([["app:2"], []]);
+  cluster.loops.stop();
+  await start(version("app:1"), []);
+  await release(version("app:2"), 0);
+  expect([images(), pulls]).toEqual([["app:2"], []]);
+});
