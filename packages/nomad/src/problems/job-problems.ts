@@ -42,6 +42,7 @@ import { finding, shellWord } from "../finding.js";
 import { absentRunOf } from "./absent-runs.js";
 import { crowdedGroups, relievingMoves } from "./crowded-groups.js";
 import { hasRecoveredSince } from "./excused-crashes.js";
+import { hasLostService } from "./lost-service.js";
 
 /** As long as a deployment waits for progress by default. */
 const START_MS_MAX = 10 * 60_000;
@@ -65,6 +66,7 @@ type Verdict = Finding | "unsettled" | undefined;
 type Cause = Pick<Finding, "Summary" | "isFading">;
 
 const NOT_RECOVERED: Cause = { Summary: "has not recovered yet" };
+const NOT_SERVING: Cause = { Summary: "has stopped serving, and no new copy runs yet" };
 
 const WELL: readonly string[] = [JobHealthState.healthy, JobHealthState.stopped, JobHealthState.complete];
 
@@ -173,7 +175,7 @@ function examine(view: ReadView, job: Job, health: JobHealth, nowMs: number): Ve
   const working = withOutgoingCopies(evidence, workingCopies(evidence));
   const withoutCopy = groupsDown(job, current, working);
   const found = causeOf(view, evidence);
-  const cause = (!found || found.isFading) && isStillDown(view, evidence, withoutCopy) ? NOT_RECOVERED : found;
+  const cause = (!found || found.isFading ? outageOf(view, evidence, withoutCopy) : undefined) ?? found;
   if (!cause) return database ?? revert ?? "unsettled";
   if (cause.isFading && revert) return revert;
   if (isBatch(job) || cause.isFading) return jobFinding(job, cause, health.Description);
@@ -251,6 +253,12 @@ function groupsDown(job: Job, current: readonly Allocation[], working: readonly 
   const finished = current.filter(({ ClientStatus }) => ClientStatus === "complete");
   const well = new Set([...working, ...finished].map(({ TaskGroup }) => TaskGroup));
   return job.TaskGroups.filter(({ Name, Count }) => Count > 0 && !well.has(Name)).map(({ Name }) => Name);
+}
+
+/** Why the start of new copies does not excuse the groups that are `down`, if it does not. */
+function outageOf(view: ReadView, evidence: Evidence, down: readonly string[]): Cause | undefined {
+  if (down.some((group) => hasLostService(evidence, group))) return NOT_SERVING;
+  return isStillDown(view, evidence, down) ? NOT_RECOVERED : undefined;
 }
 
 /**
