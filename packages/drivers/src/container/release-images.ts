@@ -51,7 +51,7 @@ export async function pullForRelease(
     allocationId: RELEASE,
     forcePull: true,
     ...(pull.IsOwnLogin ? { isPrivate: true } : { storedLogin }),
-    softFail: false,
+    softFail: taskConfigOf(pull).boolean("auth_soft_fail"),
     notify,
     signal,
   };

@@ -3,6 +3,7 @@ import { resolveTarget } from "@steppe/scheduler";
 import { registryLoginOf } from "@steppe/server-context";
 import { NS_PER_MS, parseDuration } from "@steppe/shared";
 import {
+  hasNodeFeature,
   type ImagePull,
   type Job,
   type Node,
@@ -10,6 +11,7 @@ import {
   resolveServiceName,
   runsContainers,
   type Task,
+  TASK_PULL_FEATURE,
   type TaskGroup,
 } from "@steppe/structs";
 
@@ -25,7 +27,7 @@ export type WantedImage = Omit<ImagePull, "Attempt">;
 
 /**
  * The request for a pull like the one that the task makes. Undefined if only the task can get its image: it comes from
- * an archive, it needs a value that `resolve` does not know, or the pull may go on after its login has failed.
+ * an archive, or it needs a value that `resolve` does not know.
  */
 export function imagePullOf(
   context: LoginSource,
@@ -35,7 +37,7 @@ export function imagePullOf(
 ): WantedImage | undefined {
   const { Driver } = task;
   const { image, image_digests: digests = [], auth, auth_soft_fail: softFail, force_pull, load } = task.Config ?? {};
-  if (!runsContainers(Driver) || typeof image !== "string" || load || softFail) return undefined;
+  if (!runsContainers(Driver) || typeof image !== "string" || load) return undefined;
   const [block] = [auth].flat() as (Record<string, unknown> | null | undefined)[];
   const textOf = (value: unknown): string =>
     typeof value === "number" || typeof value === "boolean"
@@ -43,7 +45,9 @@ export function imagePullOf(
       : resolve(typeof value === "string" ? value : "");
   const { socket, os, arch, variant, image_pull_timeout: timeout } = task.Config ?? {};
   const fields = Driver === "podman" ? { socket, os, arch, variant, tls_verify: block?.["tls_verify"] } : {};
-  const settings = Object.entries(fields).map(([field, value]) => [field, textOf(value)] as const);
+  const settings = Object.entries({ ...fields, auth_soft_fail: softFail || undefined }).map(
+    ([field, value]) => [field, textOf(value)] as const,
+  );
   const texts = [image, block?.["username"], block?.["password"]].map(textOf);
   if ([...texts, ...settings.flat()].some((text) => text.includes("${"))) return undefined;
   const [name = "", Username = "", Password = ""] = texts;
@@ -65,6 +69,10 @@ export function imagePullOf(
     NamespaceIndex: context.state.get("namespaces", Namespace)?.CreateIndex ?? 0,
   };
 }
+
+/** A node of 0.3.0 would fail at a login that the task goes on without, so it leaves that pull to the task. */
+export const ignoresSoftFail = (node: Node | undefined, { Config }: WantedImage): boolean =>
+  Config?.["auth_soft_fail"] === "true" && !hasNodeFeature(node, TASK_PULL_FEATURE);
 
 /** How long the leader waits for a pull. */
 export const pullLimitMs = ({ Config }: WantedImage): number =>

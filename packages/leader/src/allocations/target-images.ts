@@ -17,6 +17,7 @@ import {
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
 import {
+  ignoresSoftFail,
   IMAGE_PULL_PATH,
   imagePullOf,
   type LoginSource,
@@ -162,7 +163,7 @@ export class TargetImages implements Reconciler {
     for (const task of group.Tasks) {
       const resolve = (text: string): string => resolveOn(node, { job, group, task }, text);
       const pull = imagePullOf(this.#context, alloc.Namespace, task, resolve);
-      if (!pull) continue;
+      if (!pull || ignoresSoftFail(node, pull)) continue;
       const reason = canPullAhead(node, task)
         ? await pullOnce(pull)
         : `its agent is too old to pull it for ${task.Driver}`;

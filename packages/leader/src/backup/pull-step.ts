@@ -11,7 +11,13 @@ import {
   type Task,
 } from "@steppe/structs";
 
-import { IMAGE_PULL_PATH, imagePullOf, pullFailureOf, pullLimitMs } from "../allocations/image-pulls.js";
+import {
+  ignoresSoftFail,
+  IMAGE_PULL_PATH,
+  imagePullOf,
+  pullFailureOf,
+  pullLimitMs,
+} from "../allocations/image-pulls.js";
 import { errors } from "./errors.js";
 import { requestOfNode } from "./node-work.js";
 import { sourcesOf, type StepResult, volumeOf } from "./operation.js";
@@ -93,8 +99,9 @@ async function* missingImages(
   const { context, row } = run;
   for (const task of new Set(tasks)) {
     const wanted = imagePullOf(context, row.Namespace, task);
+    const node = context.state.get("nodes", nodeID);
     // An older node would pull a `podman` task's image with Docker.
-    if (!wanted || (task.Driver !== "docker" && !canPullAhead(context.state.get("nodes", nodeID), task))) continue;
+    if (!wanted || ignoresSoftFail(node, wanted) || (task.Driver !== "docker" && !canPullAhead(node, task))) continue;
     const image = wanted.Image;
     run.report(`Pulling ${image}`);
     const body = { ...wanted, Attempt: row.Operation.ID };

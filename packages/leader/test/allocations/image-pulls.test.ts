@@ -17,6 +17,7 @@ test.each([
 });
 
 test.each([
+  [{ auth_soft_fail: true }, "docker", { auth_soft_fail: "true" }],
   [{ image_pull_timeout: "1h" }, "docker", { image_pull_timeout: "1h" }],
   [{ image_pull_timeout: 5e9 }, "docker", { image_pull_timeout: "5000000000ns" }],
   [{ image_pull_timeout: "${LIMIT}" }, "docker", {}],
@@ -30,7 +31,6 @@ test.each([
 });
 
 test.each([
-  [{ auth_soft_fail: true }, "docker"],
   [{ load: "app.tar" }, "docker"],
   [{ auth: [{ password: "${PASSWORD}" }] }, "docker"],
   [{ image: "oci-archive:app.tar" }, "podman"],

@@ -82,6 +82,18 @@ test("the replacement goes to the only one of many nodes that has the image", as
   expect(nodes()).toEqual([having]);
 });
 
+test("a task with `auth_soft_fail` is checked too, unless the node would ignore that setting", async () => {
+  const Tasks = [{ ...tasksOf("app:1")[0], Config: { image: "app:1", auth_soft_fail: true } }];
+  await start({ Tasks }, { others: [B] });
+  await drain();
+  expect([nodes(), pulls[0]]).toMatchObject([[A], { Config: { auth_soft_fail: "true" } }]);
+  cluster.loops.stop();
+  await start({ Tasks }, { others: [] });
+  await join(B, ["like_compose"]);
+  await drain();
+  expect([nodes(), pulls]).toEqual([[B], []]);
+});
+
 test("the last copy serves during a slow pull", async () => {
   await start({}, { others: [B] });
   statuses[B] = "pulling";
