@@ -18,6 +18,8 @@ import {
 export const IMAGE_PULL_PATH = "/v1/client/image-pull";
 const VARIABLE = /\$\{([^}]*)\}/g;
 const PODMAN_ARCHIVE = /^(oci|docker)-archive:/;
+/** A name without a digest, whose tag is `latest` or left out. */
+const LATEST = /^([^@]*\/)?[^/:@]+(:latest)?$/;
 const PULL_MS_MAX = 30 * 60_000;
 /** The node's own timeout is to come first, because its error says more. */
 const TIMEOUT_MARGIN_MS = 60_000;
@@ -73,6 +75,10 @@ export function imagePullOf(
 /** A node of 0.3.0 would fail at a login that the task goes on without, so it leaves that pull to the task. */
 export const ignoresSoftFail = (node: Node | undefined, { Config }: WantedImage): boolean =>
   Config?.["auth_soft_fail"] === "true" && !hasNodeFeature(node, TASK_PULL_FEATURE);
+
+/** A `docker` task pulls the tag `latest` at each start, and uses the node's image if that fails. */
+export const isRefreshedAtStart = ({ Driver, Image, Digests, Policy }: WantedImage): boolean =>
+  Driver === "docker" && Policy === "missing" && Digests.length === 0 && LATEST.test(Image);
 
 /** How long the leader waits for a pull. */
 export const pullLimitMs = ({ Config }: WantedImage): number =>

@@ -20,6 +20,7 @@ import {
   ignoresSoftFail,
   IMAGE_PULL_PATH,
   imagePullOf,
+  isRefreshedAtStart,
   type LoginSource,
   pullFailureOf,
   pullLimitMs,
@@ -164,6 +165,7 @@ export class TargetImages implements Reconciler {
       const resolve = (text: string): string => resolveOn(node, { job, group, task }, text);
       const pull = imagePullOf(this.#context, alloc.Namespace, task, resolve);
       if (!pull || ignoresSoftFail(node, pull)) continue;
+      if (isRefreshedAtStart(pull) && (await pullOnce({ ...pull, Policy: "always" })) === undefined) continue;
       const reason = canPullAhead(node, task)
         ? await pullOnce(pull)
         : `its agent is too old to pull it for ${task.Driver}`;

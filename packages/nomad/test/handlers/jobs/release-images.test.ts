@@ -112,6 +112,19 @@ test("an image that only the old copy's node has is found there", async () => {
   expect([images(), nodes(), pulls.map(({ node }) => node)]).toEqual([["app:2"], [A], [B, A]]);
 });
 
+test.each(["app", "app:latest", "registry:5000/app"])(
+  "%s is pulled again, as its task will, and the node's own image is enough if that fails",
+  async (image) => {
+    await start();
+    statuses = { always: "pulling", missing: "present" };
+    await release(version(image));
+    expect(images()).toEqual(["app:1"]);
+    statuses.always = "failed";
+    await cluster.pass(2);
+    expect(images()).toEqual([image]);
+  },
+);
+
 test("a renamed group waits too", async () => {
   await start();
   statuses[A] = "pulling";
