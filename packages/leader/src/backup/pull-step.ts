@@ -1,6 +1,5 @@
 // Has the new node pull the images of the volumes' users, so that no data goes to a node on which they cannot start.
-import { canPullAhead } from "@steppe/scheduler";
-import { obstacleToMove, type VolumeMove } from "@steppe/scheduler";
+import { canPullAhead, obstacleToMove, type VolumeMove } from "@steppe/scheduler";
 import {
   type DynamicHostVolume,
   findGroup,

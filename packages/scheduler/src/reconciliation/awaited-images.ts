@@ -45,7 +45,7 @@ export function imageSearchOf(
   // The command of a Compose release has pulled already.
   if (job.Meta?.[PROJECT_META] !== undefined) return undefined;
   const tasks = group.Tasks.filter(({ Driver }) => runsContainers(Driver));
-  if (tasks.length === 0 || !mayServe(view, previous)) return undefined;
+  if (tasks.length === 0 || !mayServe(view, previous) || group.Tasks.some(mayProvideImage)) return undefined;
   const pulls = new Map(context.pullsFor(deploymentID, previous.ID));
   const nodesWith = (status: PullStatus): string[] => [...pulls.keys()].filter((id) => pulls.get(id) === status);
   const failed = new Set(nodesWith("failed"));
@@ -62,6 +62,13 @@ export function imageSearchOf(
       return { deploymentID, job, group: group.Name, allocID: previous.ID, nodeID: node.ID, isHopeless };
     },
   };
+}
+
+/** A prestart task that can reach the engine may build or load the image, which no pull would find. */
+function mayProvideImage({ Lifecycle, Driver, Config, VolumeMounts }: Task): boolean {
+  if (Lifecycle?.Hook !== "prestart" || Lifecycle.Sidecar) return false;
+  const mounts = JSON.stringify([Config?.["volumes"], Config?.["mount"], Config?.["mounts"], VolumeMounts]);
+  return Driver === "raw_exec" || /(docker|podman)\.sock/.test(mounts);
 }
 
 /** Whether a copy serves after the plan so far, which has released the one that is being replaced. */
