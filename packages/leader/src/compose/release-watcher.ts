@@ -75,6 +75,7 @@ export class ReleaseWatcher implements Reconciler {
     if (deployment.StatusDescription === StatusDescription) return;
     await this.context.propose("deploymentStatusUpdate", {
       update: { DeploymentID: deployment.ID, Status: DeploymentStatus.running, StatusDescription },
+      keepsStatus: true,
       nowNs: timestampNs(this.context.clock.nowMs()),
     });
   }

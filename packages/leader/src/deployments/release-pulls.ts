@@ -140,6 +140,7 @@ export class ReleasePulls implements Reconciler {
     if (StatusDescription === deployment.StatusDescription) return;
     await propose("deploymentStatusUpdate", {
       update: { DeploymentID: deployment.ID, Status: DeploymentStatus.running, StatusDescription },
+      keepsStatus: true,
       nowNs: timestampNs(clock.nowMs()),
     });
   }

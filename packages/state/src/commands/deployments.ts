@@ -78,6 +78,8 @@ export interface DeploymentStatusUpdatePayload extends LeaderDecision {
   job?: Job | null;
   evaluation?: Evaluation | null;
   nowNs?: number;
+  /** The entry is only for the description, and must not undo a pause that has come before it. */
+  keepsStatus?: boolean;
 }
 
 function isLateFailure(txn: Txn, { DeploymentID, Status }: DeploymentStatusUpdate): boolean {
@@ -88,8 +90,10 @@ function isLateFailure(txn: Txn, { DeploymentID, Status }: DeploymentStatusUpdat
 
 /** Refuses to change a deployment that has ended, except as `canFailAfterSuccess` allows. */
 export const deploymentStatusUpdate = command<DeploymentStatusUpdatePayload, { index: number }>({
-  fieldsSince: { decidedAt: 3 },
-  apply: (txn, { update, job, evaluation, nowNs, decidedAt }) => {
+  fieldsSince: { decidedAt: 3, keepsStatus: 9 },
+  apply: (txn, { update, job, evaluation, nowNs, decidedAt, keepsStatus }) => {
+    if (keepsStatus && txn.get("deployments", update.DeploymentID)?.Status !== update.Status)
+      return { index: txn.index };
     if (!isLateFailure(txn, update)) activeDeployment(txn, update.DeploymentID);
     checkRollback(txn, job, decidedAt);
     updateDeploymentStatus(txn, update, nowNs);

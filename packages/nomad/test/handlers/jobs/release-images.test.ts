@@ -190,3 +190,34 @@ test("no node is asked if the group is down, or the node is too old to pull ahea
   await release(version("app:2"), 0);
   expect([images(), pulls]).toEqual([["app:2"], []]);
 });
+
+test.each([
+  [["/var/run/docker.sock:/var/run/docker.sock"], "app:2"],
+  [["/srv/data:/data"], "app:1"],
+])("beside a prestart task with the volumes %j, %s runs after a failed pull", async (volumes, expected) => {
+  await start();
+  const job = version("app:2");
+  const [main] = job.TaskGroups[0].Tasks;
+  const Config = { image: "builder:1", volumes };
+  job.TaskGroups[0].Tasks.push({ ...main, Name: "build", Config, Lifecycle: { Hook: "prestart" } });
+  await release(job);
+  expect(images()).toEqual([expected]);
+});
+
+test("the description of a wait does not undo a pause that has overtaken it", async () => {
+  await start();
+  statuses[A] = "pulling";
+  await release(version("app:2"), 1);
+  const { context } = cluster.server;
+  const propose = context.propose;
+  let isOvertaken = false;
+  context.propose = async (name, payload) => {
+    if (name === "deploymentStatusUpdate" && payload.update.Status === "running" && !isOvertaken) {
+      isOvertaken = true;
+      await pause();
+    }
+    return propose(name, payload);
+  };
+  await cluster.pass(5);
+  expect([isOvertaken, (await deployment()).Status]).toEqual([true, "paused"]);
+});
