@@ -14,14 +14,14 @@ import { type ImageBlob, parseImageReference, STORED_IMAGE_PREFIX } from "@stepp
 
 import { isNoRoom, type TaskConfig } from "../contract/driver.js";
 import type { ImageSource, TaskNamespace, WantedImage } from "../contract/image-source.js";
-import { errors } from "../contract/errors.js";
+import { errors, recoverable } from "../contract/errors.js";
 import type { Engine } from "../engine/engine.js";
 import { progressFailure, progressLines } from "../engine/progress.js";
 import type { ImageAccess } from "./image-access.js";
 import { type ImageCleaner, RELEASE } from "./image-cleaner.js";
 import { inspectImage, isStoredName, listImages, readLayers } from "./image-details.js";
 import type { ImageSpace } from "./image-space.js";
-import { aborted, recoverable } from "./images.js";
+import { aborted } from "./images.js";
 import { LayerHoles } from "./layer-holes.js";
 import { markOf, tenantOf } from "./tenants.js";
 

@@ -42,3 +42,7 @@ export const errors = defineErrors({
   noExecInProxy: { message: "a proxy of the mesh runs no commands: choose another task of the group", status: 400 },
   noTerminal: { message: "A tty needs the program script (util-linux) on this node", status: 500 },
 });
+
+export function recoverable<E extends Error>(error: E): E {
+  return Object.assign(error, { recoverable: true });
+}

@@ -26,8 +26,9 @@ import {
 } from "../container/containers.js";
 import { groupHostname, writeHostsFile } from "../container/hosts-file.js";
 import { inspectImage } from "../container/image-details.js";
-import { type CredentialSources, findCredentials, type Images, rightsOf } from "../container/images.js";
+import { type Images, rightsOf } from "../container/images.js";
 import { findLoadedImage, loadArchive, loadedImageId } from "../container/loaded-images.js";
+import { type CredentialSources, findCredentials } from "../container/registry-credentials.js";
 import { pullForRelease, type PullSettings, taskConfigOf } from "../container/release-images.js";
 import { tenantOf } from "../container/tenants.js";
 import type {

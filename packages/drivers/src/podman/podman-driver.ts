@@ -9,14 +9,9 @@ import { hasContainerEnded } from "../container/container-record.js";
 import type { ContainerRules } from "../container/container-rules.js";
 import type { ContainerSpec } from "../container/container-spec.js";
 import { writeHostsFile } from "../container/hosts-file.js";
-import {
-  type CredentialSources,
-  DEFAULT_PULL_TIMEOUT_MS,
-  findCredentials,
-  type Images,
-  rightsOf,
-} from "../container/images.js";
+import { DEFAULT_PULL_TIMEOUT_MS, type Images, rightsOf } from "../container/images.js";
 import { findLoadedImage, loadArchive } from "../container/loaded-images.js";
+import { type CredentialSources, findCredentials } from "../container/registry-credentials.js";
 import { pullForRelease, type PullSettings, taskConfigOf } from "../container/release-images.js";
 import type { Driver, DriverFingerprint, HandleState, ImageStore, TaskConfig, TaskHandle } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";

@@ -9,7 +9,7 @@ import { create } from "tar";
 import { DEFAULT_CAPABILITIES } from "../../src/config/capabilities.js";
 import { DockerDriver, type DockerOptions } from "../../src/docker/docker-driver.js";
 import { Engine } from "../../src/engine/engine.js";
-import { credentialsFromFile } from "../../src/container/images.js";
+import { credentialsFromFile } from "../../src/container/registry-credentials.js";
 import type { ExecProcess, TaskConfig, TaskHandle } from "../../src/contract/driver.js";
 import { preparedTask, quietLogger, random, removeTemporaryDirectories, temporaryDirectory } from "../fixtures.js";
 import { findEngine, IMAGE } from "./engine-socket.js";

@@ -165,9 +165,8 @@ export class TargetImages implements Reconciler {
       const resolve = (text: string): string => resolveOn(node, { job, group, task }, text);
       const pull = imagePullOf(this.#context, alloc.Namespace, task, resolve);
       if (!pull || ignoresSoftFail(node, pull)) continue;
-      if (isRefreshedAtStart(pull) && (await pullOnce({ ...pull, Policy: "always" })) === undefined) continue;
       const reason = canPullAhead(node, task)
-        ? await pullOnce(pull)
+        ? await pullAsTask(pull, pullOnce)
         : `its agent is too old to pull it for ${task.Driver}`;
       if (reason !== undefined)
         return { failure: `the new node cannot get ${pull.Image}: ${reason}`.slice(0, FAILURE_LENGTH_MAX) };
@@ -199,4 +198,11 @@ export class TargetImages implements Reconciler {
     }
     return "the move was cancelled";
   }
+}
+
+/** After a failed pull of `latest`, the node's own image is enough. A second pull would only hang as long again. */
+async function pullAsTask(wanted: WantedImage, pull: Pull): ReturnType<Pull> {
+  if (!isRefreshedAtStart(wanted)) return await pull(wanted);
+  const reason = await pull({ ...wanted, Policy: "always" });
+  return reason === undefined || (await pull({ ...wanted, Policy: "never" })) === undefined ? undefined : reason;
 }
