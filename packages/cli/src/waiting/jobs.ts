@@ -94,7 +94,9 @@ export function awaitCopies(invocation: Invocation, release: Release): Promise<V
     if (hasFailed && unready.length === 0)
       return failed(
         `${cause}: ${deployment.StatusDescription}, and ${lacking} of its allocations were not placed`,
-        `Run a changed job file, or return to an earlier version of ${commandFor("history", name)}`,
+        all.some((one) => one.JobVersion < job.Version && !terminalStatus(one))
+          ? retryAdvice(name, job.Version, all)
+          : `Run a changed job file, or return to an earlier version of ${commandFor("history", name)}`,
       );
     const what = `${lacking} allocation(s) of job "${name.ID}"`;
     if (isOverdue) return unfinished(`${what} do not run yet`, `See why with ${commandFor("why", name)}`);
