@@ -15,6 +15,7 @@ import type { EvaluationRun } from "./evaluation-run.js";
 import { GroupFeasibility } from "./nodes/feasibility.js";
 import { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";
 import { applyDisconnects } from "./reconciliation/allocation-changes.js";
+import { awaitsImages, isProven } from "./reconciliation/awaited-images.js";
 import { classifyAllocations, type ClassifiedAllocations } from "./reconciliation/classification.js";
 import {
   beginsDeployment,
@@ -126,7 +127,9 @@ function* reconcile(
   run.queued[group.Name] = 0;
   const keptVersion = run.keptVersion(group.Name);
   const approved = approvedVersion(run.view, job, group.Name);
-  const rollout = withoutNeedlessCanaries(groupRollout(job, group, current, allocs), { job, group, approved, allocs });
+  const limits = withoutNeedlessCanaries(groupRollout(job, group, current, allocs), { job, group, approved, allocs });
+  const lacksImages = awaitsImages(run, job, group, allocs, current);
+  const rollout = lacksImages ? { ...limits, awaitsImages: (old: Allocation) => isProven(run.view, old) } : limits;
   const lists = yield* classifyAllocations(run.view, job, group, allocs, {
     id: run.evaluation.ID,
     nowMs: run.context.nowMs,
@@ -147,6 +150,8 @@ function* reconcile(
         isRegrouped: run.regrouping?.added.includes(group) === true,
         stopped: new Map([...stoppingCopies(job, group, allocs), ...diskHolders(job, group, allocs)]),
       });
+  // A copy that returns in its own version is no part of the deployment, whose watcher would bring its update about.
+  if (lacksImages && changes.placements.some((placement) => placement.job)) evaluateAgain(run, true);
   run.builder.countUpdates(group.Name, changes.updates);
   yield;
   const waitsForJobs = run.holdsPlacements(job, group, placesAny(changes));

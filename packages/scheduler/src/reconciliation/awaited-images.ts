@@ -1,7 +1,11 @@
 // A rolling update stops a group's last serving copy only for a node that has the images of the replacement.
+import { type ReadView, versionKey } from "@steppe/state";
 import {
   type Allocation,
+  type Deployment,
+  DeploymentStatus,
   hasNodeFeature,
+  hasStarted,
   type Job,
   type Node,
   PROJECT_META,
@@ -9,11 +13,13 @@ import {
   type Task,
   TASK_PULL_FEATURE,
   type TaskGroup,
+  waitsForEngine,
 } from "@steppe/structs";
 
-import { isKnownToServe, mayServe } from "../availability.js";
+import { isKnownToServe, mayServe, withoutSilentCopies } from "../availability.js";
 import type { AwaitedPull, PullStatus } from "../context.js";
 import type { EvaluationRun } from "../evaluation-run.js";
+import { isOfVersion } from "./classification.js";
 import { usesDeployments } from "./deployments.js";
 import { presentGroup } from "./renamed-copies.js";
 
@@ -41,11 +47,9 @@ export function imageSearchOf(
   previous: Allocation,
 ): ImageSearch | undefined {
   const { view, deploymentID, context } = run;
-  if (!context.pullsFor || deploymentID === "" || !usesDeployments(job, group)) return undefined;
-  // The command of a Compose release has pulled already.
-  if (job.Meta?.[PROJECT_META] !== undefined) return undefined;
-  const tasks = group.Tasks.filter(({ Driver }) => runsContainers(Driver));
-  if (tasks.length === 0 || !mayServe(view, previous) || group.Tasks.some(mayProvideImage)) return undefined;
+  const tasks = pulledTasks(run, job, group);
+  if (!context.pullsFor || deploymentID === "" || tasks.length === 0 || !mayServeAgain(view, previous))
+    return undefined;
   const pulls = new Map(context.pullsFor(deploymentID, previous.ID));
   const nodesWith = (status: PullStatus): string[] => [...pulls.keys()].filter((id) => pulls.get(id) === status);
   const failed = new Set(nodesWith("failed"));
@@ -63,6 +67,38 @@ export function imageSearchOf(
     },
   };
 }
+
+/**
+ * Whether a running deployment has yet to start a copy of the group, and so to show that a node can get its images. An
+ * old copy that is lost, has failed or moves then returns in its own version.
+ */
+export function awaitsImages(
+  run: EvaluationRun,
+  job: Job,
+  group: TaskGroup,
+  allocs: readonly Allocation[],
+  current: Deployment | undefined,
+): boolean {
+  if (current?.Status !== DeploymentStatus.running || pulledTasks(run, job, group).length === 0) return false;
+  return !allocs.some((alloc) => isOfVersion(alloc, job) && hasStarted(alloc));
+}
+
+/** The tasks whose images an update pulls ahead. The command of a Compose release has pulled already. */
+function pulledTasks({ context }: EvaluationRun, job: Job, group: TaskGroup): Task[] {
+  if (!context.pullsFor || !usesDeployments(job, group) || job.Meta?.[PROJECT_META] !== undefined) return [];
+  return group.Tasks.some(mayProvideImage) ? [] : group.Tasks.filter(({ Driver }) => runsContainers(Driver));
+}
+
+/** Whether the allocation, or its version of the job, has passed a deployment. */
+export const isProven = (
+  view: ReadView,
+  { DeploymentStatus: status, Job: { Namespace, ID, Version } }: Allocation,
+): boolean => status?.Healthy ?? view.get("jobVersions", versionKey(Namespace, ID, Version))?.Stable === true;
+
+/** A copy of a version that has worked counts also while it restarts or fails a check, which may last a moment. */
+const mayServeAgain = (view: ReadView, alloc: Allocation): boolean =>
+  mayServe(view, alloc) ||
+  (isProven(view, alloc) && !waitsForEngine(alloc) && withoutSilentCopies(view, [alloc]).length > 0);
 
 /** A prestart task that can reach the engine may build or load the image, which no pull would find. */
 function mayProvideImage({ Lifecycle, Driver, Config, VolumeMounts }: Task): boolean {

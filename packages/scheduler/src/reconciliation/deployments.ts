@@ -72,7 +72,13 @@ export interface Rollout {
   readonly isPaused: boolean;
   /** The group uses deployments, and that of this version has not succeeded. */
   readonly isUnfinished: boolean;
+  /** Whether a copy returns in its own version, because no node may be able to get the new images. */
+  readonly awaitsImages?: ((previous: Allocation) => boolean) | undefined;
 }
+
+/** Whether the deployment must not give the new version to the replacement of this copy, apart from its canaries. */
+export const holdsBack = (rollout: Rollout, previous: Allocation): boolean =>
+  rollout.hasFailed || rollout.isPaused || rollout.awaitsImages?.(previous) === true;
 
 /** Computes a group's limits. A failed or paused deployment allows no new placements and no updates. */
 export function groupRollout(

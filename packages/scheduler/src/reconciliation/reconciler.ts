@@ -12,7 +12,7 @@ import {
 import { areInterchangeable, DisruptionBudget, dueForReplacement, stopsFirst } from "../availability.js";
 import { type CanaryGroup, separateCanaries } from "./canaries.js";
 import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classification.js";
-import type { Rollout } from "./deployments.js";
+import { holdsBack, type Rollout } from "./deployments.js";
 import { hasSlot } from "./displaced-copies.js";
 import { byName, CopyNames, newestByName, splitByCount } from "./names.js";
 import { type Handover, resolveReconnects } from "./reconnects.js";
@@ -184,7 +184,7 @@ export function* reconcileGroup(
   const canarying = inCanaryPhase(group, canaries, rollout, hasOutdated || earlier.isRegrouped === true);
   changes.desiredCanaries = canarying ? rollout.canaries : 0;
   const versionOf = (previous: Allocation): Job | undefined => {
-    const isHalted = (rollout.hasFailed || rollout.isPaused) && needsReplacement(previous.Job, job, group.Name);
+    const isHalted = holdsBack(rollout, previous) && needsReplacement(previous.Job, job, group.Name);
     if (!(canarying || waits || isHalted) || isOfVersion(previous, job)) return undefined;
     const version = withoutRejected(previous, approved);
     // After a revert, the approved version would need an update in place, for which no evaluation is planned.

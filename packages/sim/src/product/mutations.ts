@@ -358,8 +358,8 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   {
     name: "an old copy returns in the new version during a pause",
     needs: ["isNarrow", "web", "deployAndHalt", "maintain"],
-    file: `${RECONCILIATION}/reconciler.ts`,
-    before: "(rollout.hasFailed || rollout.isPaused)",
+    file: `${RECONCILIATION}/deployments.ts`,
+    before: "rollout.hasFailed || rollout.isPaused",
     after: "rollout.hasFailed",
   },
   {
@@ -421,8 +421,8 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     name: "a failed version becomes stable",
     needs: ["auto_revert"],
     file: "packages/state/src/commands/deployments.ts",
-    before: "if (update.Status === DeploymentStatus.successful) {",
-    after: "if (update.Status !== DeploymentStatus.running) {",
+    before: "if (update.Status !== DeploymentStatus.successful) return;",
+    after: "if (update.Status === DeploymentStatus.running) return;",
   },
   {
     name: "a reverted release is not listed as a problem",

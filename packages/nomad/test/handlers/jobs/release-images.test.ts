@@ -116,7 +116,7 @@ test.each(["app", "app:latest", "registry:5000/app"])(
   "%s is pulled again, as its task will, and the node's own image is enough if that fails",
   async (image) => {
     await start();
-    statuses = { always: "pulling", missing: "present" };
+    statuses = { always: "pulling", never: "present" };
     await release(version(image));
     expect(images()).toEqual(["app:1"]);
     statuses.always = "failed";
@@ -143,14 +143,47 @@ test("of copies that may all be replaced at once, only the last one waits", asyn
   expect(images().sort()).toEqual(["app:1", "app:2", "app:2"]);
 });
 
-test("the wait ends when the old copy no longer serves", async () => {
+test.each([
+  ["fails a check", "running", { State: "running", Health: "unhealthy" }],
+  ["restarts", "pending", { State: "pending" }],
+])("the wait goes on while the old copy %s", async (_, status, t) => {
   await start();
   statuses[A] = "pulling";
   await release();
-  const TaskStates = { t: { State: "running", Health: "unhealthy" } };
-  await cluster.report(cluster.live("web")[0], "running", { TaskStates });
+  await cluster.report(cluster.live("web")[0], status, { TaskStates: { t } });
+  await cluster.pass(5);
+  expect([images(), await notes()]).toEqual([["app:1"], expect.stringContaining(WAIT)]);
+  statuses[A] = "present";
   await cluster.pass(2);
-  expect([images(), await notes()]).toEqual([["app:2"], expect.not.stringContaining(WAIT)]);
+  expect(images()).toEqual(["app:2"]);
+});
+
+test("the correction of a version that has never worked does not wait", async () => {
+  await start();
+  statuses[A] = "present";
+  await release();
+  await cluster.report(cluster.live("web")[0], "pending", { TaskStates: { t: { State: "pending" } } });
+  statuses[A] = "pulling";
+  await release(version("app:3"));
+  expect(images()).toEqual(["app:3"]);
+});
+
+test.each([
+  ["is stopped by an operator", (id: string) => cluster.server.ask("PUT", `/v1/allocation/${id}/stop`)],
+  ["is lost with its node", () => (cluster.cutOff(A), cluster.secondsUntil(A, "down"))],
+])("an old copy that %s during the wait returns in its version, and is updated after the pull", async (_, act) => {
+  await start();
+  for (const id of [B, C]) await join(id);
+  statuses = { missing: "pulling" };
+  await release();
+  const [{ ID }] = cluster.live("web");
+  await act(ID);
+  await cluster.pass(15);
+  expect(cluster.live("web").map((one) => one.ID)).not.toContain(ID);
+  expect([images(), await notes()]).toEqual([["app:1"], expect.stringContaining(WAIT)]);
+  statuses.missing = "present";
+  await cluster.pass(3);
+  expect(images()).toEqual(["app:2"]);
 });
 
 test.each([
@@ -180,12 +213,15 @@ test.each([
   expect([images().includes("app:2"), pulls]).toEqual([true, []]);
 });
 
-test("no node is asked if the group is down, or the node is too old to pull ahead", async () => {
+test("a group that has worked, and is down, is replaced as soon as the pull has ended", async () => {
   await start();
+  statuses[A] = "present";
   await cluster.report(cluster.live("web")[0], "pending");
-  await release(version("app:2"), 0);
-  expect([images(), pulls]).toEqual([["app:2"], []]);
-  cluster.loops.stop();
+  await release(version("app:2"), 1);
+  expect([images(), pulls.length]).toEqual([["app:2"], 1]);
+});
+
+test("no node is asked that is too old to pull ahead", async () => {
   await start(version("app:1"), []);
   await release(version("app:2"), 0);
   expect([images(), pulls]).toEqual([["app:2"], []]);
