@@ -62,6 +62,8 @@ export class EvaluationRun {
   readonly awaitedDiskNodes = new Map<string, Node>();
   /** See reconciliation/awaited-images.ts. */
   readonly awaitedPulls: AwaitedPull[] = [];
+  /** The groups for which `awaitsImages` holds. */
+  readonly groupsWithoutImages = new Set<string>();
   #failures = 0;
   #placed = 0;
   #unfinished = false;

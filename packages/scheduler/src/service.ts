@@ -129,6 +129,7 @@ function* reconcile(
   const approved = approvedVersion(run.view, job, group.Name);
   const limits = withoutNeedlessCanaries(groupRollout(job, group, current, allocs), { job, group, approved, allocs });
   const lacksImages = awaitsImages(run, job, group, allocs, current);
+  if (lacksImages) run.groupsWithoutImages.add(group.Name);
   const rollout = lacksImages ? { ...limits, awaitsImages: (old: Allocation) => isProven(run.view, old) } : limits;
   const lists = yield* classifyAllocations(run.view, job, group, allocs, {
     id: run.evaluation.ID,
@@ -152,6 +153,9 @@ function* reconcile(
       });
   // A copy that returns in its own version is no part of the deployment, whose watcher would bring its update about.
   if (lacksImages && changes.placements.some((placement) => placement.job)) evaluateAgain(run, true);
+  // A failed copy whose update is due gets no timer for its reschedule, but that update may wait for a long pull.
+  for (const { alloc, atMs } of lacksImages ? lists.later : [])
+    if (isProven(run.view, alloc)) evaluateAt(run, Math.ceil(atMs));
   run.builder.countUpdates(group.Name, changes.updates);
   yield;
   const waitsForJobs = run.holdsPlacements(job, group, placesAny(changes));

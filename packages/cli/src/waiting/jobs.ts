@@ -51,7 +51,7 @@ export function retryAdvice(name: NamespacedId, version: number, all: readonly A
   if (older === undefined)
     return `Run a corrected job file, or try the same version again with ${commandFor("eval -force-reschedule", name)}`;
   const revert = commandFor("revert", name, String(older.JobVersion));
-  return `Run a corrected job file. To try the same file again, first return to the version that still runs: ${revert}`;
+  return `Run a corrected job file. To try the same file again, first return to the earlier version: ${revert}`;
 }
 
 /** Waits until all copies of the job's version serve. Batch work only has to get as far as its ports. */

@@ -2,10 +2,12 @@
 import { type ReadView, versionKey } from "@steppe/state";
 import {
   type Allocation,
+  AllocClientStatus,
   type Deployment,
   DeploymentStatus,
   hasNodeFeature,
   hasStarted,
+  isUnresponsiveNode,
   type Job,
   type Node,
   PROJECT_META,
@@ -21,6 +23,7 @@ import type { AwaitedPull, PullStatus } from "../context.js";
 import type { EvaluationRun } from "../evaluation-run.js";
 import { isOfVersion } from "./classification.js";
 import { usesDeployments } from "./deployments.js";
+import type { Placement } from "./reconciler.js";
 import { presentGroup } from "./renamed-copies.js";
 
 /** After failures on this many nodes, the image is taken to be out of reach of all. */
@@ -81,6 +84,24 @@ export function awaitsImages(
 ): boolean {
   if (current?.Status !== DeploymentStatus.running || pulledTasks(run, job, group).length === 0) return false;
   return !allocs.some((alloc) => isOfVersion(alloc, job) && hasStarted(alloc));
+}
+
+/**
+ * The node for an old copy that returns in its own version: its last one, because the registry that delays the release
+ * may not deliver the old image either. A copy that fails there for a second time moves as usual.
+ */
+export function nodeWithOldImages(
+  run: EvaluationRun,
+  { Name }: TaskGroup,
+  { previous, job: oldVersion }: Placement,
+): Node | undefined {
+  // A move with `start_first` is for another node, and its old copy serves meanwhile.
+  if (!previous || !oldVersion || previous.DesiredTransition?.StartFirst) return undefined;
+  const hasFailedAgain =
+    previous.ClientStatus === AllocClientStatus.failed && previous.RescheduleTracker?.Events?.length;
+  if (!run.groupsWithoutImages.has(Name) || hasFailedAgain || !hasStarted(previous)) return undefined;
+  const node = run.view.get("nodes", previous.NodeID);
+  return node && !isUnresponsiveNode(node) ? node : undefined;
 }
 
 /** The tasks whose images an update pulls ahead. The command of a Compose release has pulled already. */

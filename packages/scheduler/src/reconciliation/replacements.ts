@@ -9,7 +9,7 @@ import {
   terminalStatus,
 } from "@steppe/structs";
 import { allocationName } from "./allocation-row.js";
-import { imageSearchOf } from "./awaited-images.js";
+import { imageSearchOf, nodeWithOldImages } from "./awaited-images.js";
 import { usesDeployments } from "./deployments.js";
 import { awaitedDiskNode } from "./disk-wait.js";
 import { type EvaluationRun, isChoice } from "../evaluation-run.js";
@@ -107,7 +107,7 @@ function* placeOne(
   const placer = run.placer(job, group);
   const preferred = requiredNodeID
     ? run.view.get("nodes", requiredNodeID)
-    : (preferredNode(run, group, placement) ?? search?.preferred);
+    : (preferredNode(run, group, placement) ?? search?.preferred ?? nodeWithOldImages(run, newestGroup, placement));
   const { outcome, leaving } = yield* chooseWithRoom(run, surplus, preferred?.ID, function* () {
     const chosen = yield* placer.choose({ penalized, preferred, index, peers });
     return isChoice(chosen) ? run.withinQuota(job, group, chosen, placement.name) : chosen;

@@ -257,3 +257,21 @@ test("the description of a wait does not undo a pause that has overtaken it", as
   await cluster.pass(5);
   expect([isOvertaken, (await deployment()).Status]).toEqual([true, "paused"]);
 });
+
+test.each([
+  ["is stopped by an operator", ({ ID }) => cluster.server.ask("PUT", `/v1/allocation/${ID}/stop`)],
+  [
+    "has failed",
+    (old) => cluster.report(old, "failed", { TaskStates: { t: { State: "dead", StartedAt: "2027-01-01T00:00:00Z" } } }),
+  ],
+])("an old copy that %s during the wait returns on the node that has its image", async (_, act) => {
+  const group = { ...onNode(B), ReschedulePolicy: { Unlimited: true, Delay: 5e9, DelayFunction: "constant" } };
+  await start(version("app:1", group));
+  await join(B);
+  statuses = { missing: "pulling" };
+  await release(version("app:2", group));
+  const [old] = cluster.live("web");
+  await act(old);
+  await cluster.pass(15);
+  expect(cluster.live("web")).toMatchObject([{ NodeID: A, PreviousAllocation: old.ID, Job: { Version: 0 } }]);
+});
