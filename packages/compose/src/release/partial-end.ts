@@ -21,8 +21,16 @@ function followsPartialRelease(main: History): boolean {
   return isAcceptance(current, before) || (isScaling(current, before) && hasEndedInPart(deploymentOf(main, before)));
 }
 
+/** Whether a command has to wait for the end in part. The scheduler may not have begun the deployment yet. */
+export function awaitsPartialEnd(main: ObservedJob): boolean {
+  const isUnscheduled = main.evaluations.some(
+    ({ Status, JobModifyIndex }) => Status === "pending" && JobModifyIndex === main.versions[0]?.JobModifyIndex,
+  );
+  return (isUnscheduled && canEndInPart(main)) || mayEndInPart(main);
+}
+
 /** Whether the servers end the current version's deployment without the services that are down. */
-export function mayEndInPart(main: ObservedJob): boolean {
+function mayEndInPart(main: ObservedJob): boolean {
   const [current] = main.versions;
   const deployment = current && deploymentOf(main, current);
   if (!current || deployment?.Status !== "running" || !canEndInPart(main)) return false;

@@ -50,7 +50,7 @@ import {
 import { lastWorking, removedGroups, versionsUpTo } from "./history.js";
 import type { Step } from "./model.js";
 import { OBSERVATION_MS, observeCanaries } from "./observation.js";
-import { mayEndInPart } from "./partial-end.js";
+import { awaitsPartialEnd } from "./partial-end.js";
 import { earlyPromotion } from "./promotion.js";
 import { keepsRelapsing, trackRelapses } from "./relapses.js";
 import { CORRECTION_ADVICE, obstacleOf, PLACEMENT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
@@ -216,7 +216,7 @@ class Rollout {
     const hasWaited = watch.lastedMs("others", unfinished.length > 0) > UNHEALTHY_PATIENCE_MIN_MS;
     const isOverdue = hasWaited || hasEndedInPart(deploymentOf(watch.main, version));
     if (this.#isDeploying && down.length === 0 && !isOverdue) return WAIT;
-    const isEnding = mayEndInPart(watch.main);
+    const isEnding = awaitsPartialEnd(watch.main);
     if (watch.lastedMs("partial end", isEnding) < PARTIAL_END_PATIENCE_MS && isEnding) return WAIT;
     if (this.#isStillObserved()) return WAIT;
     // A copy that keeps crashing runs for a moment after each restart.
