@@ -196,7 +196,7 @@ export const succeeds = (group: TaskGroup, removed: TaskGroup): boolean =>
 /**
  * One version from the groups `chosen`, and those of `others` that have another name. Of the others, one that is not in
  * `staying` is left out if a chosen group `replaces` it. The chosen groups keep the names by which the others call
- * them, such as the old name of a renamed database.
+ * them, such as the old name of a renamed database, and take its place in their `depends_on`.
  */
 export function combine(
   chosen: readonly TaskGroup[],
@@ -206,10 +206,13 @@ export function combine(
 ): TaskGroup[] {
   const groups = structuredClone([...chosen]);
   const held: TaskGroup[] = [];
+  const newNames = new Map<string, string>();
   for (const other of others.filter(({ Name }) => !named(chosen, Name))) {
     const successor = staying.includes(other.Name) ? undefined : groups.find((group) => replaces(group, other));
     if (successor === undefined) held.push(other);
     else addAlias(successor, other.Name);
+    // A successor with dependencies of its own could close a cycle, which the servers would refuse.
+    if (successor && !successor.DependsOn?.length) newNames.set(other.Name, successor.Name);
   }
   const all = [...groups, ...held].sort((a, b) => (a.Name < b.Name ? -1 : 1));
   const taken = new Set(all.flatMap(hostNamesOf));
@@ -217,8 +220,9 @@ export function combine(
     for (const name of named(others, group.Name)?.Networks?.[0]?.Aliases ?? [])
       if (!taken.has(name)) addAlias(group, name);
   return all.map((group) => {
-    const present = group.DependsOn?.filter(({ Group }) => named(all, Group));
-    return present?.length === group.DependsOn?.length ? group : { ...group, DependsOn: present ?? null };
+    if (!group.DependsOn || group.DependsOn.every(({ Group }) => named(all, Group))) return group;
+    const renamed = group.DependsOn.map((each) => ({ ...each, Group: newNames.get(each.Group) ?? each.Group }));
+    return { ...group, DependsOn: renamed.filter(({ Group }) => named(all, Group)) };
   });
 }
 

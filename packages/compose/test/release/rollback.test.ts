@@ -479,3 +479,15 @@ describe("a release that has succeeded while the node of an unchanged service wa
     expect(await cluster.rollBack()).toMatch(/^release 1 has never been healthy/);
   });
 });
+
+test("after a rollback, a service depends on its database under the name that this has now", async () => {
+  const cluster = await Cluster.after(
+    [database(), web(1, "depends_on: [db]")],
+    [database("pg"), web(2, "depends_on: [pg]")],
+  );
+  await cluster.rollBack();
+  expect(cluster.versions[0].TaskGroups).toMatchObject([
+    { Name: "pg" },
+    { Name: "web", Tasks: [{ Config: { image: "app:1" } }], DependsOn: [{ Group: "pg" }] },
+  ]);
+});
