@@ -196,7 +196,8 @@ export const succeeds = (group: TaskGroup, removed: TaskGroup): boolean =>
 /**
  * One version from the groups `chosen`, and those of `others` that have another name. Of the others, one that is not in
  * `staying` is left out if a chosen group `replaces` it. The chosen groups keep the names by which the others call
- * them, such as the old name of a renamed database, and take its place in their `depends_on`.
+ * them, such as the old name of a renamed database. A `depends_on` that names a replaced group then names its
+ * successor, if that has no dependencies itself. Any other dependency on a missing group is removed.
  */
 export function combine(
   chosen: readonly TaskGroup[],

@@ -21,7 +21,7 @@ function followsPartialRelease(main: History): boolean {
   return isAcceptance(current, before) || (isScaling(current, before) && hasEndedInPart(deploymentOf(main, before)));
 }
 
-/** Whether a command has to wait for the end in part. The scheduler may not have begun the deployment yet. */
+/** Like `mayEndInPart`, but also true while the scheduler has yet to create the deployment. */
 export function awaitsPartialEnd(main: ObservedJob): boolean {
   const isUnscheduled = main.evaluations.some(
     ({ Status, JobModifyIndex }) => Status === "pending" && JobModifyIndex === main.versions[0]?.JobModifyIndex,

@@ -480,7 +480,7 @@ describe("a release that has succeeded while the node of an unchanged service wa
   });
 });
 
-test("after a rollback, a service depends on its database under the name that this has now", async () => {
+test("after a rollback, `depends_on` has the present name of a renamed database", async () => {
   const cluster = await Cluster.after(
     [database(), web(1, "depends_on: [db]")],
     [database("pg"), web(2, "depends_on: [pg]")],
