@@ -5,6 +5,7 @@ import {
   canonicalizeJob,
   decodeJob,
   deepEqual,
+  dependencyCycle,
   findGroup,
   type Job,
   routesOf,
@@ -197,7 +198,8 @@ export const succeeds = (group: TaskGroup, removed: TaskGroup): boolean =>
  * One version from the groups `chosen`, and those of `others` that have another name. Of the others, one that is not in
  * `staying` is left out if a chosen group `replaces` it. The chosen groups keep the names by which the others call
  * them, such as the old name of a renamed database. A `depends_on` that names a replaced group then names its
- * successor, if that has no dependencies itself. Any other dependency on a missing group is removed.
+ * successor, unless that closes a cycle, which the servers would refuse. Any other dependency on a missing
+ * group is removed.
  */
 export function combine(
   chosen: readonly TaskGroup[],
@@ -212,19 +214,34 @@ export function combine(
     const successor = staying.includes(other.Name) ? undefined : groups.find((group) => replaces(group, other));
     if (successor === undefined) held.push(other);
     else addAlias(successor, other.Name);
-    // A successor with dependencies of its own could close a cycle, which the servers would refuse.
-    if (successor && !successor.DependsOn?.length) newNames.set(other.Name, successor.Name);
+    if (successor) newNames.set(other.Name, successor.Name);
   }
   const all = [...groups, ...held].sort((a, b) => (a.Name < b.Name ? -1 : 1));
   const taken = new Set(all.flatMap(hostNamesOf));
   for (const group of groups)
     for (const name of named(others, group.Name)?.Networks?.[0]?.Aliases ?? [])
       if (!taken.has(name)) addAlias(group, name);
-  return all.map((group) => {
-    if (!group.DependsOn || group.DependsOn.every(({ Group }) => named(all, Group))) return group;
-    const renamed = group.DependsOn.map((each) => ({ ...each, Group: newNames.get(each.Group) ?? each.Group }));
-    return { ...group, DependsOn: renamed.filter(({ Group }) => named(all, Group)) };
+  let combined = all;
+  for (const [oldName, newName] of newNames) {
+    const renamed = combined.map((group) => withRenamedDependency(group, oldName, newName));
+    if (!hasCycle(renamed)) combined = renamed;
+  }
+  return combined.map((group) => {
+    const present = group.DependsOn?.filter(({ Group }) => named(all, Group));
+    return present?.length === group.DependsOn?.length ? group : { ...group, DependsOn: present ?? null };
   });
+}
+
+function withRenamedDependency(group: TaskGroup, oldName: string, newName: string): TaskGroup {
+  if (!group.DependsOn?.some(({ Group }) => Group === oldName)) return group;
+  const DependsOn = group.DependsOn.map((each) => (each.Group === oldName ? { ...each, Group: newName } : each));
+  return { ...group, DependsOn };
+}
+
+/** The groups of a main job depend only on each other, so any dependency names that job. */
+function hasCycle(TaskGroups: readonly TaskGroup[]): boolean {
+  const [{ Namespace = "", Job: ID = "" } = {}] = TaskGroups.flatMap(({ DependsOn }) => DependsOn ?? []);
+  return dependencyCycle({ Namespace, ID, TaskGroups }, () => undefined) !== undefined;
 }
 
 /**
