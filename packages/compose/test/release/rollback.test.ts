@@ -1,88 +1,17 @@
 import { describe, expect, test } from "@jest/globals";
-import { canonicalizeJob, decodeJob, validateJob, writtenPlaces } from "@steppe/structs";
+import { validateJob, writtenPlaces } from "@steppe/structs";
 
 import {
   jobsOf,
-  loadProject,
   nextStep,
   oldValueRisks,
   oneOffJob,
   planRollback,
-  rehearse,
   releasesOf,
   selectServices,
-  translateProject,
 } from "../../src/index.js";
 import { clusterWith } from "./projects.js";
-
-const database = (name = "db", tag = 15, source = "data") =>
-  `${name}: { image: "postgres:${tag}", volumes: ["${source}:/var/lib/postgresql/data"] }`;
-const web = (tag: number, more = "", name = "web") => `${name}: { image: "app:${tag}", ${more} }`;
-const FILES = 'volumes: ["files:/files"]';
-const nightly = (tag: number, more = "") => web(tag, `x-schedule: "@daily", ${more}`, "report");
-const stored = (job) => canonicalizeJob(decodeJob(JSON.parse(JSON.stringify(job))));
-const dryRun = () => Promise.resolve({ Warnings: "", FailedTGAllocs: null, Annotations: null });
-
-function wantedOf(services: string[], nodeID = "n1", environment = {}) {
-  const declarations = "volumes: { data: {}, files: {} }\nsecrets: { password: { environment: PASSWORD } }";
-  const content = `name: shop\nservices:\n  ${services.join("\n  ")}\n${declarations}`;
-  const target = { namespace: "default", key: "key", nodeID, volumes: new Map(), allowsUnlimitedMemory: true };
-  const loaded = loadProject({ content, file: "compose.yaml", directory: "/shop", environment });
-  const options = { allows: ["unused-volume", "other-node"] };
-  return { ...target, translation: translateProject(loaded, "/shop", target), options };
-}
-
-/** A cluster in which every step succeeds. */
-class Cluster {
-  readonly jobs = new Map();
-  #index = 0;
-
-  static async after(...files: string[][]): Promise<Cluster> {
-    const cluster = new Cluster();
-    for (const file of files) await cluster.release(wantedOf(file));
-    return cluster;
-  }
-
-  get versions() {
-    return this.jobs.get("shop").versions;
-  }
-
-  get images(): string {
-    const tasks = [...this.jobs.values()]
-      .flatMap(({ versions }) => versions[0].TaskGroups)
-      .flatMap(({ Tasks }) => Tasks);
-    return tasks
-      .map(({ Name, Config }) => `${Name}=${Config.image}`)
-      .sort()
-      .join(" ");
-  }
-
-  register(job): void {
-    const earlier = this.jobs.get(job.ID)?.versions ?? [];
-    const version = { ...stored(job), Version: earlier.length, JobModifyIndex: ++this.#index, Stable: true };
-    this.jobs.set(job.ID, { versions: [version, ...earlier], deployments: [], allocations: [], evaluations: [] });
-  }
-
-  async release(wanted): Promise<void> {
-    const nearJobs = [...this.jobs.values()].map(({ versions }) => versions[0]);
-    const observed = { nowMs: 0, state: {}, volumes: [], nodes: [], nearJobs, jobs: new Map(this.jobs) };
-    for (const step of (await rehearse(wanted, observed, dryRun)).steps) {
-      if (step.kind === "refuse") throw new Error(step.reason);
-      if (step.kind === "register") this.register(step.job);
-      if (step.onlyStops) this.register({ ...this.jobs.get(step.jobID).versions[0], Stop: true });
-      else if (step.kind === "purge") this.jobs.delete(step.jobID);
-    }
-  }
-
-  /** Resolves with the refusal, or with what runs afterwards. */
-  async rollBack(request = {}): Promise<string> {
-    const plan = planRollback({ project: "shop", keeps: [], allowsOldImage: false, ...request }, this);
-    if ("refusal" in plan) return plan.refusal;
-    await this.release(plan.wanted);
-    expect(validateJob(this.versions[0]).errors).toEqual([]);
-    return this.images;
-  }
-}
+import { Cluster, database, FILES, nightly, stored, wantedOf, web } from "./rollback-cluster.js";
 
 test.each([
   ["changed", [web(3), nightly(3)], /^report=app:1 web=app:1$/],
@@ -477,41 +406,5 @@ describe("a release that has succeeded while the node of an unchanged service wa
     const cluster = await Cluster.after(shop(1), shop(2), shop(3));
     cluster.versions[1].Stable = false;
     expect(await cluster.rollBack()).toMatch(/^release 1 has never been healthy/);
-  });
-});
-
-test("after a rollback, `depends_on` has the present name of a renamed database", async () => {
-  const cluster = await Cluster.after(
-    [database(), web(1, "depends_on: [db]")],
-    [database("pg"), web(2, "depends_on: [pg]")],
-  );
-  await cluster.rollBack();
-  expect(cluster.versions[0].TaskGroups).toMatchObject([
-    { Name: "pg" },
-    { Name: "web", Tasks: [{ Config: { image: "app:1" } }], DependsOn: [{ Group: "pg" }] },
-  ]);
-});
-
-describe("after a rollback beside a renamed database that has a dependency itself", () => {
-  const pg = (needed: string) => database("pg").replace("{", `{ depends_on: [${needed}],`);
-  const logs = web(1, "", "logs");
-
-  async function dependenciesAfter(...latest: string[]) {
-    const cluster = await Cluster.after([database(), logs, web(1, "depends_on: [db]")], [logs, ...latest]);
-    await cluster.rollBack();
-    const groups = cluster.versions[0].TaskGroups;
-    return Object.fromEntries(groups.map(({ Name, DependsOn }) => [Name, (DependsOn ?? []).map(({ Group }) => Group)]));
-  }
-
-  test("`depends_on` has its present name", async () => {
-    expect(await dependenciesAfter(pg("logs"), web(2, "depends_on: [pg]"))).toEqual({
-      logs: [],
-      pg: ["logs"],
-      web: ["pg"],
-    });
-  });
-
-  test("the old dependency is removed if it would close a cycle, which the servers refuse", async () => {
-    expect(await dependenciesAfter(pg("web"), web(2))).toEqual({ logs: [], pg: ["web"], web: [] });
   });
 });
