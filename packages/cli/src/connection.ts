@@ -11,6 +11,7 @@ import { outlastClosedOutput } from "./closed-output.js";
 import { errors, fileReason, unreachable } from "./errors.js";
 import { connectedIp, handshakenIp } from "./reachability.js";
 import { type ApiRequest, type Query, type RequestArgument, type RequestOptions, route } from "./request.js";
+import { READS_WITH_BODY } from "./routes.js";
 import { type ChoiceOptions, type RequestKind, type Server, ServerChoice } from "./server-choice.js";
 
 /** A response body with the headers that commands use. */
@@ -169,7 +170,7 @@ export class Connection {
     options: HttpRequest = {},
     receive?: (response: IncomingMessage) => Promise<void>,
   ): Promise<IncomingMessage> {
-    return this.#servers.run(kindOf(method, options), async (server, abandoned) => {
+    return this.#servers.run(kindOf(method, path, options), async (server, abandoned) => {
       const incoming = await this.#open({ server, abandoned, method, path, options });
       await receive?.(incoming);
       return incoming;
@@ -302,9 +303,9 @@ export class Connection {
   }
 }
 
-function kindOf(method: string, { raw, timeoutMs }: HttpRequest): RequestKind {
+function kindOf(method: string, path: string, { raw, timeoutMs }: HttpRequest): RequestKind {
   if (raw !== undefined) return "long-write";
-  if (method === "GET") return "read";
+  if (method === "GET" || READS_WITH_BODY.includes(`${method} ${path}`)) return "read";
   return timeoutMs === undefined ? "write" : "long-write";
 }
 

@@ -308,3 +308,6 @@ export const ROUTES: Readonly<Record<string, readonly [method: HttpMethod, path:
   forgetImports: ["DELETE", "/v1/imports"],
   setMirroredServices: ["PUT", "/v1/imports/services"],
 };
+
+/** The method and path of each read that is not a GET. */
+export const READS_WITH_BODY: readonly string[] = ["POST /v1/jobs/statuses", "PUT /v1/search", "PUT /v1/search/fuzzy"];

@@ -108,6 +108,16 @@ test("a read whose server has stopped is repeated at another at once", async () 
   expect(api.address).toBe(other.address);
 });
 
+test("a search is a read although it is a PUT, and is repeated if its server stops before it responds", async () => {
+  const { api, chosen, other } = await connected();
+  const held = holdNextResponse();
+  const search = api.request("search", { body: { Prefix: "w", Context: "all" } });
+  await held;
+  chosen.stop();
+  await search;
+  expect(other.requests).toEqual(["PUT /v1/search"]);
+});
+
 test("a write to a silent server is reported as unknown, with that server's address, and is not repeated", async () => {
   const { api, chosen, other } = await connected();
   const held = holdNextResponse();

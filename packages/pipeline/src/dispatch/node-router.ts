@@ -1,6 +1,6 @@
 import { type Match, Router } from "@steppe/api";
 
-import type { ApiRequest, ApiResponse } from "../messages/api-message.js";
+import { type ApiRequest, type ApiResponse, forForwarding } from "../messages/api-message.js";
 import type { Dialect } from "../messages/dialect.js";
 import type { Route } from "./local-dispatch.js";
 
@@ -42,7 +42,8 @@ export class NodeRouter {
     try {
       if (match === undefined || target === undefined) return await forward(request);
       const handler = handlers[target.name];
-      return await (handler ? handler(request, { ...target, params: match.params }) : forward(request));
+      if (handler === undefined) return await forward(await forForwarding(request, target.endpoint));
+      return await handler(request, { ...target, params: match.params });
     } catch (error) {
       return dialect.error(error, request.path);
     }

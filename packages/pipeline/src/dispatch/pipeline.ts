@@ -13,6 +13,7 @@ import {
   type ApiResponse,
   AUDIT_HEADER,
   TAKEN_OVER,
+  forForwarding,
   toWireResponse,
   type WireResponse,
   withChanges,
@@ -175,9 +176,9 @@ export class Pipeline implements RequestServer {
     const named = (resolved?.region ?? inQuery) || region;
     const requested = named === region ? region : (this.#dialect.regionOf?.(named) ?? named);
     if (requested !== region && isRegional(endpoint, query))
-      return this.#options.forwardToRegion(requested === inQuery ? source : this.#withoutRegion(source), requested);
+      return this.#forward(requested === inQuery ? source : this.#withoutRegion(source), endpoint, requested);
     const followed = endpoint.authoritative === true ? followedRegion(this.#context) : undefined;
-    if (followed !== undefined) return this.#options.forwardToRegion(this.#withoutRegion(source), followed);
+    if (followed !== undefined) return this.#forward(this.#withoutRegion(source), endpoint, followed);
     const request = parseRequest(source, route, this.#dialect, region);
     if (resolved !== undefined) {
       request.body = resolved.body;
@@ -185,6 +186,10 @@ export class Pipeline implements RequestServer {
       if (resolved.id !== undefined) request.params = { ...route.params, id: resolved.id };
     }
     return source.header(AUDIT_HEADER) === undefined ? this.#serveParsed(request) : this.#serveAudited(request);
+  }
+
+  async #forward(source: ApiRequest, endpoint: Endpoint, region: string): Promise<ApiResponse> {
+    return await this.#options.forwardToRegion(await forForwarding(source, endpoint), region);
   }
 
   async #serveAudited(request: Mutable<ParsedRequest>): Promise<ApiResponse> {

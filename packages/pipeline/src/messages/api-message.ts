@@ -1,6 +1,8 @@
 import type { IncomingMessage } from "node:http";
 import { type Duplex, Readable } from "node:stream";
 
+import type { Endpoint } from "@steppe/api";
+
 import { EMPTY_QUERY, Query } from "./query.js";
 
 /** An API request, independent of its transport: HTTP, or an RPC frame from another server of the region. */
@@ -21,6 +23,8 @@ export interface ApiRequest {
   readonly signal: AbortSignal | undefined;
   /** Whether another server forwarded the request to this one as the leader. It is not forwarded again. */
   readonly forwarded: boolean;
+  /** Set for a read that is not a GET, such as a search. Its body has been read, so it can be sent again. */
+  readonly isReadWithBody?: boolean | undefined;
   /** The unread body, for streaming it to another agent. */
   readonly bodyStream?: Readable | undefined;
   /** Reads the whole body, up to the limit (413); undefined or empty when there is none. */
@@ -32,6 +36,9 @@ export interface ApiRequest {
   /** Sends one line of ASCII ahead of the response, if the client accepts reports. See `PROGRESS_OPTION`. */
   reportProgress?(text: string): void;
 }
+
+/** Whether the request has no effect, so that a forwarder may repeat it at another server. */
+export const isRead = (request: ApiRequest): boolean => request.method === "GET" || request.isReadWithBody === true;
 
 /** The arguments of Node's `upgrade` event. A handler that takes over the socket returns `TAKEN_OVER`. */
 export interface Upgrade {
@@ -189,11 +196,18 @@ export interface RequestChanges {
   readonly signal?: AbortSignal | undefined;
   readonly forwarded?: boolean;
   readonly certifiedNames?: readonly string[];
+  readonly isReadWithBody?: boolean;
 }
 
 /** A view of a request with some properties overridden. */
 export function withChanges(source: ApiRequest, changes: RequestChanges): ApiRequest {
   return new ChangedRequest(source, changes);
+}
+
+/** Prepares a request to an endpoint for a forwarder, which cannot tell from a PUT or a POST that it is a read. */
+export async function forForwarding(request: ApiRequest, { kind }: Pick<Endpoint, "kind">): Promise<ApiRequest> {
+  if (kind !== "read" || request.method === "GET") return request;
+  return withChanges(request, { body: await request.readBody(), isReadWithBody: true });
 }
 
 /** Delegates to the source request lazily, so that a signal is created or a body read only if it is needed. */
@@ -203,6 +217,7 @@ class ChangedRequest implements ApiRequest {
   readonly query: Query;
   readonly remoteAddress: string;
   readonly forwarded: boolean;
+  readonly isReadWithBody: boolean | undefined;
   readonly upgrade: Upgrade | undefined;
   readonly #source: ApiRequest;
   readonly #changes: RequestChanges;
@@ -213,6 +228,7 @@ class ChangedRequest implements ApiRequest {
     this.query = changes.query ?? source.query;
     this.remoteAddress = source.remoteAddress;
     this.forwarded = changes.forwarded ?? source.forwarded;
+    this.isReadWithBody = changes.isReadWithBody ?? source.isReadWithBody;
     this.upgrade = source.upgrade;
     this.#source = source;
     this.#changes = changes;

@@ -8,7 +8,14 @@ import { type OutboundTls, type PeerName, ResumingAgent, splitAddress, withoutDe
 import { countConnection, hasSpareFiles } from "@steppe/peers";
 import { acceptProgress, BACKGROUND, type Clock, PendingMap, systemClock, type Timer } from "@steppe/shared";
 
-import { type ApiRequest, type ApiResponse, TAKEN_OVER, type Upgrade, VIA_HEADER } from "../messages/api-message.js";
+import {
+  type ApiRequest,
+  type ApiResponse,
+  isRead,
+  TAKEN_OVER,
+  type Upgrade,
+  VIA_HEADER,
+} from "../messages/api-message.js";
 import { httpErrors } from "../errors.js";
 
 /** Hop-by-hop headers, which are not forwarded. `origin` is among them, because the receiving agent has checked it. */
@@ -165,7 +172,7 @@ export class HttpHop {
     const fail = (error: Error): void => {
       if (request.signal?.aborted === true) return reject(httpErrors.canceled());
       // A read can always be retried. A write can be retried only if it cannot have arrived.
-      reject(!connected || method === "GET" ? error : httpErrors.answerLost({ region: peer.region, address }, error));
+      reject(!connected || isRead(request) ? error : httpErrors.answerLost({ region: peer.region, address }, error));
     };
     if (upgrade === undefined)
       acceptProgress(outgoing, (text) => {

@@ -1,7 +1,7 @@
 import { type Clock, errorMessage, type Random, shuffle, SteppeError, systemClock } from "@steppe/shared";
 
 import { withRemainingWait } from "../blocking/wait-spec.js";
-import type { ApiRequest, ApiResponse } from "../messages/api-message.js";
+import { type ApiRequest, type ApiResponse, isRead } from "../messages/api-message.js";
 import { NO_LEADER_HEADER, NO_STATE_HEADER } from "../messages/response.js";
 import { httpErrors } from "../errors.js";
 import { FORWARDED_REGION_HEADER } from "./forwarding-servers.js";
@@ -76,7 +76,6 @@ export class RegionForwarder {
     const known = regionServers(region);
     if (known.length === 0) throw httpErrors.noRegionPath();
     const mark = addsRegionHeader ? { [FORWARDED_REGION_HEADER]: [...passed, own].join(",") } : {};
-    const isRead = request.method === "GET";
     const startMs = this.#clock.monotonicMs();
     let failure: unknown = "all its known servers have failed";
     let refusal: ApiResponse | undefined;
@@ -87,11 +86,11 @@ export class RegionForwarder {
       if (address === undefined) break;
       untried.splice(untried.indexOf(address), 1);
       try {
-        const statusOf = this.#statusFunction(region, address, isRead);
+        const statusOf = this.#statusFunction(region, address, request);
         const response = await hop.forward(attempt, address, mark, { role: "server", region }, statusOf);
         // A server that has returned must not lose reads until its next probe.
         if (this.#probes !== undefined) this.#probes.use(region, address).silentRounds = 0;
-        if (response.status < 500 || !isRead) return response;
+        if (response.status < 500 || !isRead(request)) return response;
         // That server has already waited for an election. The client must not wait for it at each of the others.
         if (response.headers[NO_LEADER_HEADER] === region)
           untried = untried.filter((other) => this.#probes?.use(region, other).isReady);
@@ -115,18 +114,18 @@ export class RegionForwarder {
     if (random !== undefined) shuffle(addresses, random);
     if (probes === undefined) return addresses[0];
     // A follower would pass such a read on to the leader. The connections of watchers are spread over all servers.
-    const { method, query } = request;
-    const prefersLeader = method === "GET" && !query.has("stale") && !query.has("consistent") && !mayWait(request);
+    const { query } = request;
+    const prefersLeader = isRead(request) && !query.has("stale") && !query.has("consistent") && !mayWait(request);
     const ranks = addresses.map((address) => probes.use(region, address).rank(prefersLeader));
     const best = ranks.reduce((lowest, rank) => Math.min(lowest, rank), Infinity);
     return addresses[ranks.indexOf(best)];
   }
 
   /** A write is abandoned only after its server's failure or a long silence, because it cannot be repeated. */
-  #statusFunction(region: string, address: string, isRead: boolean): () => PeerStatus {
+  #statusFunction(region: string, address: string, request: ApiRequest): () => PeerStatus {
     const probes = this.#probes;
     const isLost = (): boolean => this.#hasFailed(region, address) || probes?.use(region, address).isLost === true;
-    if (probes === undefined || !isRead) return () => (isLost() ? "lost" : "unknown");
+    if (probes === undefined || !isRead(request)) return () => (isLost() ? "lost" : "unknown");
     const server = probes.use(region, address);
     let statusOf = this.#readStatuses.get(server);
     if (statusOf === undefined) this.#readStatuses.set(server, (statusOf = () => this.#readStatus(probes, server)));
