@@ -27,6 +27,7 @@ import {
   readyToAutoPromote,
 } from "./deployment-progress.js";
 import { isPromotedAsRelease, promoteDeployment } from "./deployment-promotion.js";
+import { groupsToRevertAtOnce } from "./early-revert.js";
 
 /** Health reports within this window share one evaluation per deployment. */
 const COALESCE_MS = 100;
@@ -157,17 +158,18 @@ export class DeploymentWatcher implements Reconciler {
   }
 
   #poll(run: LoopRun): void {
-    const { state } = this.#context;
+    const { state, clock } = this.#context;
     for (const id of this.#active.keys()) {
       const deployment = state.get("deployments", id);
       if (!deployment) continue;
       if (this.#overdueGroups(deployment).length > 0) run.enqueue(id, 0);
+      else if (groupsToRevertAtOnce(state, deployment, clock.nowMs()).length > 0) run.enqueue(id, 0);
       // A canary that reconnects is healthy again without a change of the deployment's row.
       else if (this.#mayPromote(deployment)) run.enqueue(id);
     }
   }
 
-  /** Deadlines and promotions are left to `#poll`, which finds them within a second. */
+  /** Deadlines, early reverts and promotions are left to `#poll`, which finds them within a second. */
   *#couldAdvance(id: string): Generator<void, boolean> {
     const { state, clock } = this.#context;
     const deployment = state.get("deployments", id);
@@ -180,7 +182,8 @@ export class DeploymentWatcher implements Reconciler {
   /** Undefined if the scheduler must take the next step. */
   #failOrPromote(deployment: Deployment): Promise<unknown> | undefined {
     const { state, clock } = this.#context;
-    const failed = failedGroups(state, deployment, clock.nowMs());
+    const nowMs = clock.nowMs();
+    const failed = [...failedGroups(state, deployment, nowMs), ...groupsToRevertAtOnce(state, deployment, nowMs)];
     if (failed.length > 0)
       return failDeployment(this.#context, deployment, DeploymentStatusDescription.failedAllocations, failed);
     const overdue = this.#overdueGroups(deployment);

@@ -146,6 +146,59 @@ describe("a bad version", () => {
     expect(latest()?.Status).toBe("running");
   });
 
+  test.each([
+    ["crashes", "failed"],
+    ["fails its checks", "running"],
+  ] as const)("that %s in every copy is reverted before its deadline", async (_, status) => {
+    const job = await stable({ AutoRevert: true });
+    leader.register(version(1, { AutoRevert: true }));
+    await until(() => fresh(job, 1).length === 2, "replaced");
+    leader.report(fresh(job, 1), status, false);
+    await until(() => fresh(job, 2).length === 2, "reverted");
+    expect(deployments()[1]?.StatusDescription).toBe(
+      "Failed due to unhealthy allocations - rolling back to job version 0",
+    );
+  });
+
+  /** Reports the copies as unhealthy, and returns the deployment's status once the watcher has acted on that. */
+  async function statusAfterFailureOf(allocs: Allocation[]) {
+    const { ID } = latest() as Deployment;
+    const evaluations = () =>
+      leader.state
+        .byIndex("evaluations", "byJob", "default\0web")
+        .filter(({ TriggeredBy }) => TriggeredBy === "deployment-watcher").length;
+    const before = evaluations();
+    leader.report(allocs, "running", false);
+    await until(() => evaluations() > before, "looked at");
+    return leader.state.get("deployments", ID)?.Status;
+  }
+
+  test.each([
+    ["it has no auto_revert", { AutoRevert: false }, 2],
+    ["an old copy still serves", { AutoRevert: true, MaxParallel: 1 }, 1],
+    ["only its canary has failed", { AutoRevert: true, Canary: 1 }, 1],
+  ])("keeps its time if %s", async (_, strategy, placed) => {
+    const job = await stable();
+    leader.register(version(1, strategy));
+    await until(() => fresh(job, 1).length === placed, "placed");
+    expect(await statusAfterFailureOf(fresh(job, 1))).toBe("running");
+  });
+
+  test("keeps its time if there is no stable version", async () => {
+    const job = version(0, { AutoRevert: true });
+    leader.register(job);
+    await until(() => fresh(job, 0).length === 2, "placed");
+    expect(await statusAfterFailureOf(fresh(job, 0))).toBe("running");
+  });
+
+  test("keeps its time if the copies of the stable version had crashed too", async () => {
+    const job = await stable();
+    leader.report(fresh(job, 0), "failed");
+    leader.register(version(1, { AutoRevert: true }));
+    await until(() => fresh(job, 1).length === 2, "placed");
+    expect(await statusAfterFailureOf(fresh(job, 1))).toBe("running");
+  });
+
   test("without a stable one before it stays, and says so", async () => {
     const job = version(0, { ProgressDeadline: 0, AutoRevert: true });
     leader.register(job);
