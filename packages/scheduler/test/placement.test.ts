@@ -371,6 +371,18 @@ describe("preemption", () => {
     },
   );
 
+  test.each([
+    { Operand: "distinct_hosts", LTarget: "", RTarget: "true" },
+    { Operand: "distinct_property", LTarget: "${node.unique.id}", RTarget: "1" },
+  ])("keeps $Operand among the copies that it makes room for", (constraint) => {
+    const { state } = full();
+    state.addNode();
+    place(state, { id: "other", cpu: 1000, count: 4, job: { Priority: 60 } });
+    const job = { Priority: 80, Constraints: [constraint] };
+    const { live } = place(state, { id: "high", cpu: 1000, count: 3, job }, enabled);
+    expect([live.length, new Set(live.map(({ NodeID }) => NodeID)).size]).toEqual([2, 2]);
+  });
+
   test("needs ten points of priority, and to be switched on", () => {
     const near = full();
     expect(place(near.state, { id: "high", cpu: 500, job: { Priority: 29 } }, enabled).live).toEqual([]);

@@ -304,6 +304,8 @@ export class GroupPlacer {
   }
 
   #evictionOn(node: Node, index: number): Eviction | undefined {
+    // The node may have got a copy since it was found to be exhausted.
+    if (this.distinctRejection(node)) return undefined;
     // Preemption frees capacity, but never takes a volume from its writer.
     if (this.volumeContention(node, index) || this.csiObstacle(node, index)) return undefined;
     if (this.lowDisk.refusal(node, index) !== undefined) return undefined;
