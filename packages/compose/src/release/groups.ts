@@ -239,7 +239,7 @@ function withRenamedDependency(group: TaskGroup, oldName: string, newName: strin
 }
 
 /** The groups of a main job depend only on each other, so any dependency names that job. */
-function hasCycle(TaskGroups: readonly TaskGroup[]): boolean {
+export function hasCycle(TaskGroups: readonly TaskGroup[]): boolean {
   const [{ Namespace = "", Job: ID = "" } = {}] = TaskGroups.flatMap(({ DependsOn }) => DependsOn ?? []);
   return dependencyCycle({ Namespace, ID, TaskGroups }, () => undefined) !== undefined;
 }

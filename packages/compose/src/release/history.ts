@@ -1,6 +1,6 @@
 // The version of each service that a release keeps running, or returns to. It is decided for each group by itself,
 // because the last stable version of the whole job can lack services, or have an older image of a database.
-import { dependencyCycle, findGroup, type Job, type TaskGroup } from "@steppe/structs";
+import { findGroup, type Job, type TaskGroup } from "@steppe/structs";
 
 import {
   allocationsOf,
@@ -18,6 +18,7 @@ import {
   areSameGroups,
   combine,
   hasCanaryWithPort,
+  hasCycle,
   hasSameData,
   hasSameTasks,
   isOneWay,
@@ -169,7 +170,7 @@ export function revertedGroups(watch: Watch, failed: Job): TaskGroup[] {
   const groups = combined.map((group) =>
     hasCanaryWithPort(group) && !findGroup(failed, group.Name)?.Update?.Canary ? withoutCanary(group) : group,
   );
-  if (dependencyCycle({ ...failed, TaskGroups: groups }, () => undefined) === undefined) return groups;
+  if (!hasCycle(groups)) return groups;
   // The release has reversed a dependency between a service that returns and one that stays.
   return groups.map((group) =>
     isSameGroup(group, findGroup(failed, group.Name)) ? group : { ...group, DependsOn: null },
