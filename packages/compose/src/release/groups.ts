@@ -198,8 +198,8 @@ export const succeeds = (group: TaskGroup, removed: TaskGroup): boolean =>
  * One version from the groups `chosen`, and those of `others` that have another name. Of the others, one that is not in
  * `staying` is left out if a chosen group `replaces` it. The chosen groups keep the names by which the others call
  * them, such as the old name of a renamed database. A `depends_on` that names a replaced group then names its
- * successor, unless that closes a cycle, which the servers would refuse. Any other dependency on a missing
- * group is removed.
+ * successor, and one on any other missing group is removed. The servers refuse a cycle, so if the two versions have a
+ * dependency in opposite directions, that of the chosen group remains.
  */
 export function combine(
   chosen: readonly TaskGroup[],
@@ -221,21 +221,27 @@ export function combine(
   for (const group of groups)
     for (const name of named(others, group.Name)?.Networks?.[0]?.Aliases ?? [])
       if (!taken.has(name)) addAlias(group, name);
-  let combined = all;
-  for (const [oldName, newName] of newNames) {
-    const renamed = combined.map((group) => withRenamedDependency(group, oldName, newName));
-    if (!hasCycle(renamed)) combined = renamed;
-  }
-  return combined.map((group) => {
-    const present = group.DependsOn?.filter(({ Group }) => named(all, Group));
-    return present?.length === group.DependsOn?.length ? group : { ...group, DependsOn: present ?? null };
+  const combined = all.map((group) => {
+    if (!group.DependsOn || group.DependsOn.every(({ Group }) => named(all, Group))) return group;
+    const renamed = group.DependsOn.map((each) => {
+      const Group = newNames.get(each.Group);
+      return Group === undefined ? each : { ...each, Group };
+    });
+    return { ...group, DependsOn: renamed.filter(({ Group }) => named(all, Group)) };
   });
+  return hasCycle(combined) ? withoutCycles(combined, groups) : combined;
 }
 
-function withRenamedDependency(group: TaskGroup, oldName: string, newName: string): TaskGroup {
-  if (!group.DependsOn?.some(({ Group }) => Group === oldName)) return group;
-  const DependsOn = group.DependsOn.map((each) => (each.Group === oldName ? { ...each, Group: newName } : each));
-  return { ...group, DependsOn };
+/** Keeps the unchanged dependencies of `chosen`, and each of the others that closes no cycle. */
+function withoutCycles(groups: readonly TaskGroup[], chosen: readonly TaskGroup[]): TaskGroup[] {
+  const kept = new Set(chosen.flatMap(({ DependsOn }) => DependsOn ?? []));
+  const withKept = (group: TaskGroup): TaskGroup =>
+    group.DependsOn ? { ...group, DependsOn: group.DependsOn.filter((each) => kept.has(each)) } : group;
+  for (const dependency of groups.flatMap(({ DependsOn }) => DependsOn ?? []).filter((each) => !kept.has(each))) {
+    kept.add(dependency);
+    if (hasCycle(groups.map(withKept))) kept.delete(dependency);
+  }
+  return groups.map(withKept);
 }
 
 /** The groups of a main job depend only on each other, so any dependency names that job. */

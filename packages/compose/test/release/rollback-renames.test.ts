@@ -37,3 +37,18 @@ describe("after a rollback beside a renamed database that has a dependency itsel
     expect(await dependenciesAfter(pg("web"), web(2))).toEqual({ logs: [], pg: ["web"], web: [] });
   });
 });
+
+test("a rollback across a reversed `depends_on` keeps the direction of the database that stays", async () => {
+  const others = [web(1, "", "logs"), web(1, "depends_on: [db]", "worker")];
+  const cluster = await Cluster.after(
+    [database(), ...others, web(1, "depends_on: [db, logs]")],
+    [database("db", 16).replace("{", "{ depends_on: [web],"), ...others, web(2)],
+  );
+  expect(await cluster.rollBack()).toBe("db=postgres:16 logs=app:1 web=app:1 worker=app:1");
+  expect(cluster.versions[0].TaskGroups).toMatchObject([
+    { Name: "db", DependsOn: [{ Group: "web" }] },
+    { Name: "logs" },
+    { Name: "web", DependsOn: [{ Group: "logs" }] },
+    { Name: "worker", DependsOn: [{ Group: "db" }] },
+  ]);
+});
