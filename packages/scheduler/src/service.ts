@@ -127,7 +127,7 @@ function* reconcile(
   run.queued[group.Name] = 0;
   const keptVersion = run.keptVersion(group.Name);
   const approved = approvedVersion(run.view, job, group.Name);
-  const limits = withoutNeedlessCanaries(groupRollout(job, group, current, allocs), { job, group, approved, allocs });
+  const limits = withoutNeedlessCanaries(run.view, groupRollout(job, group, current, allocs), { job, group, allocs });
   const lacksImages = awaitsImages(run, job, group, allocs, current);
   if (lacksImages) run.groupsWithoutImages.add(group.Name);
   const rollout = lacksImages ? { ...limits, awaitsImages: (old: Allocation) => isProven(run.view, old) } : limits;

@@ -1,4 +1,3 @@
-import { approvedVersion } from "@steppe/state";
 import {
   AllocClientStatus,
   type Allocation,
@@ -141,8 +140,8 @@ function* examineGroup(
   const total = deployed.length + existing.inPlace.length + outdated.length + missing.length;
   // An allocation that has left with its node no longer counts against `max_parallel`.
   const limits = groupRollout(job, group, current, [...existing.current, ...lists.failed]);
-  const release = { job, group, allocs, approved: approvedVersion(run.view, job, group.Name) };
-  const rollout = keptVersion ? { ...limits, ...NO_UPDATES } : withoutNeedlessCanaries(limits, release);
+  const release = { job, group, allocs };
+  const rollout = keptVersion ? { ...limits, ...NO_UPDATES } : withoutNeedlessCanaries(run.view, limits, release);
   // A release that begins while all old copies are away needs its canaries too.
   const hasOutdated =
     outdated.length > 0 || (oldVersion !== undefined && !current && !allocs.some((alloc) => isOfVersion(alloc, job)));

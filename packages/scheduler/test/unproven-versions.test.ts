@@ -244,6 +244,32 @@ describe.each(["service", "system"])("a revert of a %s job with canaries", (type
     expect([finish(cluster), cluster.releases()]).toEqual(["successful", "aaa"]);
   });
 
+  test("needs none after a stopped job has been started with a release that fails", () => {
+    const cluster = new Cluster(options, 3);
+    cluster.settle(cluster.register({ ...cluster.job, Stop: true }));
+    for (const alloc of cluster.allocs(cluster.job)) cluster.report(alloc, "complete");
+    cluster.release("b");
+    cluster.setDeployment("failed");
+    cluster.release("a");
+    expect([finish(cluster), cluster.releases()]).toEqual(["successful", "aaa"]);
+  });
+
+  test("needs none after a promoted release was superseded by one that fails", () => {
+    const cluster = promoted();
+    cluster.release("c", { ...options, group: { Update: { MaxParallel: 3 } } });
+    cluster.setDeployment("failed");
+    cluster.release("a");
+    expect([finish(cluster), cluster.releases()]).toEqual(["successful", "aaa"]);
+  });
+
+  test("needs one after a release without a deployment", () => {
+    const cluster = new Cluster(options, 3);
+    cluster.release("b", { ...options, group: { Update: { MaxParallel: 0 } } });
+    cluster.becomeHealthy();
+    cluster.release("a");
+    expect(finish(cluster)).toBe("running");
+  });
+
   test("needs one after a release that has succeeded", () => {
     const cluster = promoted();
     finish(cluster);

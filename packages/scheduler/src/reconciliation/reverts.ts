@@ -1,33 +1,41 @@
+import { approvedVersion, type ReadView } from "@steppe/state";
 import { type Allocation, findGroup, type Job, keepsFiles, PROJECT_META, type TaskGroup } from "@steppe/structs";
 
 import type { Rollout } from "./deployments.js";
+import { earlierVersions } from "./job-versions.js";
 import { jsonEqual, needsReplacement } from "./task-changes.js";
 
 interface GroupRelease {
   readonly job: Job;
   readonly group: TaskGroup;
-  /** The last version that has taken the group over. */
-  readonly approved: Job | undefined;
   readonly allocs: readonly Allocation[];
 }
 
 /**
- * A return to the approved version has nothing to prove. Its canaries would leave the broken copies in place until an
- * operator promotes them, or serve from an empty disk. Canaries that do neither stay, because they avoid a gap.
+ * A return to a version that has worked has nothing to prove. Its canaries would leave the broken copies in place until
+ * an operator promotes them, or serve from an empty disk. Canaries that do neither stay, because they avoid a gap.
  */
-export function withoutNeedlessCanaries(rollout: Rollout, release: GroupRelease): Rollout {
+export function withoutNeedlessCanaries(view: ReadView, rollout: Rollout, release: GroupRelease): Rollout {
   if (rollout.canaries === 0 || rollout.canarying) return rollout;
   const { job, group } = release;
   const needsOperator = !group.Update?.AutoPromote && job.Meta?.[PROJECT_META] === undefined;
-  return (needsOperator || keepsFiles(job, group)) && isReturn(release) ? { ...rollout, canaries: 0 } : rollout;
+  return (needsOperator || keepsFiles(job, group)) && isReturn(view, release) ? { ...rollout, canaries: 0 } : rollout;
 }
 
-/** Whether the job has the tasks and the nodes of the approved version again, after a later one had other tasks. */
-function isReturn({ job, group: { Name }, approved, allocs }: GroupRelease): boolean {
-  if (!approved || !runsAlike(approved, job, Name)) return false;
-  return [...new Set(allocs.map((one) => one.Job))].some(
-    (own) => own.Version > approved.Version && needsReplacement(own, job, Name),
-  );
+/** Whether the job returns to the tasks and nodes of a version that has worked, after a later one had other tasks. */
+function isReturn(view: ReadView, { job, group: { Name }, allocs }: GroupRelease): boolean {
+  const returnsTo = (target: Job | undefined, copies: readonly Allocation[]): boolean =>
+    target !== undefined &&
+    runsAlike(target, job, Name) &&
+    [...new Set(copies.map((one) => one.Job))].some(
+      (own) => own.Version > target.Version && needsReplacement(own, job, Name),
+    );
+  if (returnsTo(approvedVersion(view, job, Name), allocs)) return true;
+  // `auto_revert` returns to the last stable version, also if a stop or a promotion has come since. A release without
+  // a deployment is not stable either, but it has not failed.
+  const stable = earlierVersions(view, job).findLast(({ Stable }) => Stable);
+  const deployed = allocs.filter(({ DeploymentID }) => DeploymentID);
+  return returnsTo(stable, deployed);
 }
 
 /** Whether two versions give the group the same tasks and the same choice of nodes. */
