@@ -160,6 +160,26 @@ describe("a bad version", () => {
     );
   });
 
+  test.each([
+    ["renames the group", ["h"]],
+    ["splits the group", ["h", "i"]],
+  ])("that %s and crashes is reverted before its deadline", async (_, names) => {
+    const single = (job: Job, groups: string[]): Job => ({
+      ...job,
+      TaskGroups: groups.map((Name) => ({ ...job.TaskGroups[0], Name, Count: 1 })),
+    });
+    const job = single(version(0), ["g"]);
+    leader.register(job);
+    await until(() => fresh(job, 0).length === 1, "placed");
+    leader.report(fresh(job, 0), "running", true);
+    await until(() => latest()?.Status === "successful", "successful");
+    leader.register(single(version(1, { AutoRevert: true }), names));
+    await until(() => fresh(job, 1).length === names.length && fresh(job, 0).length === 0, "replaced");
+    leader.report(fresh(job, 1), "failed", false);
+    await until(() => leader.state.get("jobs", "default\0web")?.Version === 2, "reverted");
+    expect(leader.state.get("jobs", "default\0web")?.TaskGroups.map(({ Name }) => Name)).toEqual(["g"]);
+  });
+
   /** Reports the copies as unhealthy, and returns the deployment's status once the watcher has acted on that. */
   async function statusAfterFailureOf(allocs: Allocation[]) {
     const { ID } = latest() as Deployment;
