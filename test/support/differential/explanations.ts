@@ -53,12 +53,37 @@ const EXPLANATIONS: Record<string, (difference: Difference) => boolean> = {
       steppe.live.filter((alloc) => !alloc.endsWith("canary")),
       nomad.live,
     ),
-  "Nomad runs a batch job again that a drain has stopped and that forbids rescheduling": ({
-    type,
-    moves,
-    steppe,
-    nomad,
-  }) => type === "batch" && moves.includes("drain") && steppe.status === "dead" && nomad.created > steppe.created,
+  "Nomad runs batch work again that a drain has stopped and that forbids rescheduling": (difference) => {
+    const { type, moves, before, steppe, nomad } = difference;
+    const keepsTheRest =
+      !moves[0]?.endsWith("reschedules") &&
+      isDeepStrictEqual(steppe, { ...before, refusal: undefined }) &&
+      steppe.live.every((alloc) => nomad.live.includes(alloc));
+    const startsNothing = steppe.status === "dead" || keepsTheRest;
+    return type === "batch" && moves.includes("drain") && startsNothing && nomad.created > steppe.created;
+  },
+  "Nomad finishes the paused deployment of a system job when a node becomes eligible": (difference) => {
+    const { type, moves, before, steppe, nomad } = difference;
+    const onNodes = withLive((live) => live.map((alloc) => alloc.replace(/ v\d+ /, " ")).sort());
+    return (
+      type === "system" &&
+      /^(eligibility|drain)$/.test(moves.at(-1) ?? "") &&
+      before?.deployment === `v${steppe.version} paused` &&
+      steppe.deployment === before.deployment &&
+      nomad.deployment === `v${nomad.version} successful` &&
+      equalAfter(difference, (outcome) => ({ ...onNodes(outcome), deployment: "" }))
+    );
+  },
+  "Nomad makes no deployment for a bad version that follows a failed one, and so does not revert it": (difference) => {
+    const { moves, steppe, nomad } = difference;
+    return (
+      / bad [^,]* revert/.test(moves.at(-1) ?? "") &&
+      !hasOwnDeployment(nomad) &&
+      nomad.deployment.endsWith("failed") &&
+      steppe.version === nomad.version + 1 &&
+      steppe.deployment === `v${steppe.version} successful`
+    );
+  },
   "after a failure, Nomad leaves a gap in the indexes of allocations": (difference) =>
     hasBadVersion(difference) &&
     new Set(difference.steppe.live).size === difference.steppe.live.length &&
