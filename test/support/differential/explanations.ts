@@ -53,6 +53,30 @@ const EXPLANATIONS: Record<string, (difference: Difference) => boolean> = {
       steppe.live.filter((alloc) => !alloc.endsWith("canary")),
       nomad.live,
     ),
+  "Nomad loses a promoted canary whose node is drained during a pause": ({ moves, before, steppe, nomad }) => {
+    const names = (live: readonly string[] = []): string[] => live.map((alloc) => alloc.replace(/ n\d/, "")).sort();
+    return (
+      moves.at(-1) === "drain" &&
+      moves.includes("promote") &&
+      [before, steppe, nomad].every((one) => one?.deployment === `v${steppe.version} paused`) &&
+      isDeepStrictEqual(names(steppe.live), names(before?.live)) &&
+      nomad.live.length < steppe.live.length &&
+      nomad.live.every((alloc) => steppe.live.includes(alloc))
+    );
+  },
+  "one group fails the deployment, and the other has come further in one program by then": (difference) => {
+    const { moves, steppe } = difference;
+    const [, good] = /\b([ab]) x\d r\d+ mp/.exec(moves.at(-1) ?? "") ?? [];
+    const withoutProgress = withLive((live) =>
+      live.map((alloc) => (alloc.startsWith(`${good}[`) ? alloc.replace(/ v\d+ n\d/, "") : alloc)),
+    );
+    return (
+      good !== undefined &&
+      moves.at(-1)?.includes(" bad ") === true &&
+      steppe.deployment === `v${steppe.version} failed` &&
+      equalAfter(difference, (outcome) => ({ ...withoutProgress(outcome), created: 0 }))
+    );
+  },
   "Nomad runs batch work again that a drain has stopped and that forbids rescheduling": (difference) => {
     const { type, moves, before, steppe, nomad } = difference;
     const keepsTheRest =
