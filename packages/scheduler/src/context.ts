@@ -15,21 +15,32 @@ export interface SchedulerContext {
    * The nodes that have been asked to pull for the replacement of an outdated copy, the oldest first. Without this
    * function no update waits for a pull, so a plan shows what happens in the end.
    */
-  readonly pullsFor?: ((deploymentID: string, allocID: string) => [nodeID: string, status: PullStatus][]) | undefined;
+  readonly pullsFor?: ((job: Job, allocID: string) => Pull[]) | undefined;
 }
 
 export type PullStatus = "pulling" | "ready" | "failed";
 
-/** A group's last serving copy, which is replaced when a node has the images of `job`. */
+export interface Pull {
+  readonly nodeID: string;
+  readonly status: PullStatus;
+  readonly failure?: string;
+}
+
+/** An outdated copy that is replaced when a node has the images of `job`: see reconciliation/awaited-images.ts. */
 export interface AwaitedPull {
+  /** Empty if no deployment replaces the copy. */
   readonly deploymentID: string;
   readonly job: Job;
   /** The name that the group has in `job`. */
   readonly group: string;
   readonly allocID: string;
   readonly nodeID: string;
+  /** The error of the last pull for this copy that has failed. */
+  readonly failure: string | undefined;
   /** The pulls have failed, and no further node is worth trying. */
   readonly isHopeless: boolean;
+  /** The search begins again, without the pulls that have failed so far. */
+  readonly isRetry: boolean;
 }
 
 /** Data reused between evaluations. It is derived from the state alone and can be dropped at any time. */

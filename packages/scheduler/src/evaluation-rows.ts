@@ -48,6 +48,7 @@ export function blockedFields(info: BlockedInfo): Partial<Evaluation> {
 
 const DELAY_DESCRIPTIONS: Readonly<Record<string, string>> = {
   [EvalTrigger.maxDisconnectTimeout]: "created for delayed disconnect timeout",
+  [EvalTrigger.imagePullRetry]: "created to pull the images of the new version again",
   [EvalTrigger.stopOrder]: "created to stop the groups that others depend on",
 };
 

@@ -5,6 +5,7 @@ import {
   allocationAmounts,
   type AllocMetric,
   type AwaitedDisk,
+  type AwaitedImages,
   type AwaitedJob,
   type Evaluation,
   EvalStatus,
@@ -17,6 +18,7 @@ import {
 import { type AwaitedPull, SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
 import { unmetDependencies } from "./reconciliation/dependencies.js";
 import { describeDiskWait } from "./reconciliation/disk-wait-terms.js";
+import { awaitedImagesOf, recordImageWaits } from "./reconciliation/image-waits.js";
 import { keptVersions } from "./reconciliation/kept-versions.js";
 import { earlierAllocations } from "./reconciliation/predecessors.js";
 import { findRegrouping, type Regrouping } from "./reconciliation/regrouping.js";
@@ -64,6 +66,9 @@ export class EvaluationRun {
   readonly awaitedPulls: AwaitedPull[] = [];
   /** The groups for which `awaitsImages` holds. */
   readonly groupsWithoutImages = new Set<string>();
+  /** The groups of a service in which this plan replaces an outdated copy. */
+  readonly updatedGroups = new Set<string>();
+  #recordedImageWaits: readonly AwaitedImages[] | undefined;
   #failures = 0;
   #placed = 0;
   #unfinished = false;
@@ -283,15 +288,26 @@ export class EvaluationRun {
     return findGroup(this.job, groupName) ? undefined : findGroup(this.keptVersion(groupName), groupName);
   }
 
+  /** The group's wait for images, as the job's previous evaluation has recorded it. */
+  recordedImageWait(groupName: string): AwaitedImages | undefined {
+    this.#recordedImageWaits ??= this.activeJob ? awaitedImagesOf(this.view, this.activeJob) : [];
+    return this.#recordedImageWaits.find(({ TaskGroup }) => TaskGroup === groupName);
+  }
+
   /** Builds the result. The evaluation is complete, unless it was a blocked one and still cannot place everything. */
   finish(): SchedulerResult {
+    const result = this.#result(recordImageWaits(this));
+    return this.awaitedPulls.length === 0 ? result : { ...result, awaitedPulls: this.awaitedPulls };
+  }
+
+  #result(awaitedImages: AwaitedImages[] | undefined): SchedulerResult {
     const { evaluation, context, view, created } = this;
     const evictions = [...this.#evicted.values()].map((victim) =>
       preemptionEvaluation(victim, context.nowMs, context.random),
     );
     if (this.#unfinished) created.push(nextBatchEvaluation(evaluation, context.nowMs, context.random));
     const createdEvaluations = [...created, ...evictions];
-    const done = this.#completed();
+    const done = this.#completed(awaitedImages);
     const plan = this.builder.empty ? null : this.builder.plan;
     const awaitedJobs = [...this.#awaitedJobs.values()].flat();
     if (this.#failures + awaitedJobs.length === 0) return { plan, evaluation: done, createdEvaluations };
@@ -311,7 +327,7 @@ export class EvaluationRun {
    * The completed evaluation, without fields left over from an earlier attempt or from being blocked. It is built field
    * by field because spreading a frozen row is ten times slower.
    */
-  #completed(): Evaluation {
+  #completed(AwaitedImages: AwaitedImages[] | undefined): Evaluation {
     const { evaluation } = this;
     return {
       ID: evaluation.ID,
@@ -332,6 +348,7 @@ export class EvaluationRun {
       PlanAnnotations: this.builder.plan.annotations,
       QuotaLimitReached: this.#quotaReached || undefined,
       AwaitedDisks: this.#awaitedDisks(),
+      AwaitedImages,
       AnnotatePlan: evaluation.AnnotatePlan,
       QueuedAllocations: this.queued,
       SnapshotIndex: this.view.index,

@@ -97,7 +97,7 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
     yield;
   }
   if (run.standIns.length > 0 && run.deploymentID === "") evaluateAgain(run, run.builder.plan.placed.size > 0);
-  return run.awaitedPulls.length === 0 ? run.finish() : { ...run.finish(), awaitedPulls: run.awaitedPulls };
+  return run.finish();
 }
 
 /** The copies of split or merged groups stop as those of the new groups begin to serve. */
@@ -130,7 +130,7 @@ function* reconcile(
   const limits = withoutNeedlessCanaries(run.view, groupRollout(job, group, current, allocs), { job, group, allocs });
   const lacksImages = awaitsImages(run, job, group, allocs, current);
   if (lacksImages) run.groupsWithoutImages.add(group.Name);
-  const rollout = lacksImages ? { ...limits, awaitsImages: (old: Allocation) => isProven(run.view, old) } : limits;
+  const rollout = lacksImages ? { ...limits, awaitsImages: (old: Allocation) => isProven(run, old) } : limits;
   const lists = yield* classifyAllocations(run.view, job, group, allocs, {
     id: run.evaluation.ID,
     nowMs: run.context.nowMs,
@@ -155,7 +155,7 @@ function* reconcile(
   if (lacksImages && changes.placements.some((placement) => placement.job)) evaluateAgain(run, true);
   // A failed copy whose update is due gets no timer for its reschedule, but that update may wait for a long pull.
   for (const { alloc, atMs } of lacksImages ? lists.later : [])
-    if (isProven(run.view, alloc)) evaluateAt(run, Math.ceil(atMs));
+    if (isProven(run, alloc)) evaluateAt(run, Math.ceil(atMs));
   run.builder.countUpdates(group.Name, changes.updates);
   yield;
   const waitsForJobs = run.holdsPlacements(job, group, placesAny(changes));

@@ -15,8 +15,9 @@ import {
 } from "@steppe/structs";
 import { DisruptionBudget, dueForReplacement } from "./availability.js";
 import { allocationName } from "./reconciliation/allocation-row.js";
+import { awaitsImages, imageSearchOf, isProven, pullsAheadOn } from "./reconciliation/awaited-images.js";
 import { type ClassifiedAllocations, classifyAllocations, isOfVersion } from "./reconciliation/classification.js";
-import type { SchedulerResult } from "./context.js";
+import type { AwaitedPull, SchedulerResult } from "./context.js";
 import {
   beginsDeployment,
   findDeployments,
@@ -97,7 +98,8 @@ export function* scheduleSystem(run: EvaluationRun): Generator<void, SchedulerRe
   // The groups that the job no longer has are no part of its deployment.
   for (const group of keptGroups)
     works.push(yield* examineGroup(run, job, group, byGroup.get(group.Name) ?? [], current));
-  for (const work of works) stopLeftovers(run, work, deploying);
+  const mayWait = works.filter(({ group, work }) => work.some((each) => awaitedPullOf(run, job, group, each)));
+  for (const work of works) if (!mayWait.includes(work)) stopLeftovers(run, work, deploying);
   let seen = 0;
   for (const { group, existing, updates, work, waitsForJobs } of works) {
     for (const alloc of run.keptVersion(group.Name) ? [] : existing.inPlace)
@@ -111,6 +113,11 @@ export function* scheduleSystem(run: EvaluationRun): Generator<void, SchedulerRe
       placeOn(run, job, group, each, updates);
       if (++seen % NODES_PER_SLICE === 0) yield;
     }
+  }
+  // A group waits for no pull if its replacements have found no room.
+  for (const work of mayWait) {
+    const waits = run.awaitedPulls.some(({ group }) => group === work.group.Name);
+    stopLeftovers(run, { ...work, keepsOldVersion: work.keepsOldVersion || waits }, deploying);
   }
   return run.finish();
 }
@@ -135,7 +142,7 @@ function* examineGroup(
   yield;
   const keptVersion = run.keptVersion(group.Name);
   const missing = yield* nodesWithoutCopy(run, keptVersion ?? job, group, existing);
-  const oldVersion = replacedVersion(run, job, group, allocs);
+  const oldVersion = usesDeployments(job, group) ? replacedVersion(run, job, group, allocs) : undefined;
   const deployed = existing.current.filter((alloc) => current && alloc.DeploymentID === current.ID);
   const total = deployed.length + existing.inPlace.length + outdated.length + missing.length;
   // An allocation that has left with its node no longer counts against `max_parallel`.
@@ -163,19 +170,19 @@ function* examineGroup(
   // While the new version is held back, a further node gets the old one, if that can run there.
   const version = keptVersion ?? (keepsOldVersion ? oldVersion : undefined) ?? job;
   const others = version === (keptVersion ?? job) ? missing : yield* nodesWithoutCopy(run, version, group, existing);
+  if (awaitsImages(run, job, group, allocs, current)) run.groupsWithoutImages.add(group.Name);
+  const interimOn =
+    version === job ? yield* interimVersions(run, job, group, { allocs, existing, previousOn }) : undefined;
   const canaryNodeIDs = new Set(canaryNodes.map(({ ID }) => ID));
   for (const node of [...canaryNodes, ...others.filter(({ ID }) => !canaryNodeIDs.has(ID))]) {
     const isNewCanary = canaryNodeIDs.has(node.ID);
     const previous = previousOn.get(node.ID) ?? null;
     if (!isNewCanary && version !== job && keepsFailing(run, previous)) continue;
-    work.push({ node, previous, replaces: false, canary: isNewCanary, job: isNewCanary ? job : version });
+    const given = isNewCanary ? job : (interimOn?.get(node.ID) ?? version);
+    work.push({ node, previous, replaces: false, canary: isNewCanary, job: given });
   }
   const waiting = outdated.length - due.length;
-  updates.Ignore += waiting;
-  if (keptVersion) {
-    updates.Ignore += updates.InPlaceUpdate;
-    updates.InPlaceUpdate = 0;
-  }
+  countWaiting(updates, waiting, keptVersion !== undefined);
   return {
     group,
     allocs,
@@ -188,6 +195,12 @@ function* examineGroup(
     keepsOldVersion,
     waitsForJobs: run.holdsPlacements(job, group, work.length > 0),
   };
+}
+
+/** A group that keeps an earlier version gets no update in place either. */
+function countWaiting(updates: DesiredUpdates, waiting: number, keepsVersion: boolean): void {
+  updates.Ignore += waiting + (keepsVersion ? updates.InPlaceUpdate : 0);
+  if (keepsVersion) updates.InPlaceUpdate = 0;
 }
 
 /** Gives the nodes of rejected canaries the approved version again, `max_parallel` at a time. */
@@ -222,9 +235,11 @@ function* rollBackCanaries(
  * A deployment evaluates its job whenever a copy fails. It brings an old copy back only once in a row, or one that
  * fails at its start would be replaced several times a second.
  */
-function keepsFailing({ view, evaluation }: EvaluationRun, last: Allocation | null): boolean {
-  if (evaluation.TriggeredBy !== EvalTrigger.deploymentWatcher || last?.ClientStatus !== AllocClientStatus.failed)
-    return false;
+const keepsFailing = (run: EvaluationRun, last: Allocation | null): boolean =>
+  run.evaluation.TriggeredBy === EvalTrigger.deploymentWatcher && hasFailedTwice(run, last);
+
+function hasFailedTwice({ view }: EvaluationRun, last: Allocation | null): boolean {
+  if (last?.ClientStatus !== AllocClientStatus.failed) return false;
   const before = view.get("allocations", last.PreviousAllocation ?? "");
   return before?.ClientStatus === AllocClientStatus.failed && before.Job.Version === last.Job.Version;
 }
@@ -270,9 +285,27 @@ function replacedVersion(
   group: TaskGroup,
   allocs: readonly Allocation[],
 ): Job | undefined {
-  if (!usesDeployments(job, group)) return undefined;
   const running = runningVersion(run.view, job, group.Name, allocs);
   return running && needsReplacement(running, job, group.Name) ? running : undefined;
+}
+
+/**
+ * By node: the old version, if it has worked, for the nodes without a copy while none has shown that the new images can
+ * be had. Such a copy is then updated like any other.
+ */
+function* interimVersions(
+  run: EvaluationRun,
+  job: Job,
+  group: TaskGroup,
+  { allocs, existing, previousOn }: Pick<GroupWork, "allocs" | "existing"> & { previousOn: Map<string, Allocation> },
+): Generator<void, Map<string, Job> | undefined> {
+  const old = run.groupsWithoutImages.has(group.Name) ? replacedVersion(run, job, group, allocs) : undefined;
+  if (!old || !allocs.some((alloc) => isOfVersion(alloc, old) && isProven(run, alloc))) return undefined;
+  const nodes = (yield* nodesWithoutCopy(run, old, group, existing)).filter((node) => {
+    const last = previousOn.get(node.ID);
+    return pullsAheadOn(run, job, group, node) && !(last && (isOfVersion(last, job) || hasFailedTwice(run, last)));
+  });
+  return new Map(nodes.map(({ ID }) => [ID, old]));
 }
 
 /** Otherwise each further release would take another node from the approved version for its canary. */
@@ -360,14 +393,22 @@ function stopLeftovers(run: EvaluationRun, work: GroupWork, deploying: boolean):
   updates.Ignore += existing.unmatched.length + existing.stranded.length - stops.length;
 }
 
+/** The pull that the node's copy has to wait for before its update. */
+function awaitedPullOf(run: EvaluationRun, newest: Job, group: TaskGroup, work: NodeWork): AwaitedPull | undefined {
+  const { node, previous, replaces, job } = work;
+  if (!replaces || !previous || job !== newest) return undefined;
+  return imageSearchOf(run, job, group, previous)?.awaitedOn(node, []);
+}
+
 /** A node that the constraints rule out is not a failure: a system job runs where it can. */
 function placeOn(
   run: EvaluationRun,
   newest: Job,
   newestGroup: TaskGroup,
-  { node, previous, replaces, canary, job }: NodeWork,
+  work: NodeWork,
   updates: DesiredUpdates,
 ): void {
+  const { node, previous, replaces, canary, job } = work;
   const group = run.groupIn(job, newestGroup);
   const running = replaces && previous !== null;
   if (running) run.release(previous);
@@ -382,6 +423,13 @@ function placeOn(
       run.builder.stop({ alloc: previous, reason: StopReason.notNeeded });
       updates.Stop++;
     }
+    return;
+  }
+  const awaitedPull = awaitedPullOf(run, newest, group, work);
+  if (running && awaitedPull) {
+    run.awaitedPulls.push(awaitedPull);
+    run.retain(previous);
+    updates.Ignore++;
     return;
   }
   const policy = previous && systemEvictionPolicy(previous);
@@ -405,5 +453,8 @@ function placeOn(
     return;
   }
   updates.Place++;
+  // Without a deployment, no watcher brings about the update of a copy that starts in the old version.
+  const isInterim = job !== newest && run.groupsWithoutImages.has(newestGroup.Name);
+  if (isInterim && !usesDeployments(newest, newestGroup)) evaluateAgain(run, true);
   if (previous && mayReturn(previous)) run.builder.stop({ alloc: previous, reason: StopReason.lost });
 }

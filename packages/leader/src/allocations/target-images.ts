@@ -8,6 +8,7 @@ import {
   hasNodeFeature,
   type ImagePull,
   type Job,
+  JobType,
   type Node,
   type NodeImage,
   runsContainers,
@@ -158,9 +159,10 @@ export class TargetImages implements Reconciler {
     const { state } = this.#context;
     const [alloc, node] = [state.get("allocations", allocID), state.get("nodes", nodeID)];
     const group = alloc && findGroup(job, name ?? alloc.TaskGroup);
+    const target = job.Type === JobType.system ? "the node" : "the new node";
     // The caller of a rebalance chooses the target, and a pull sends it the namespace's login.
     if (!alloc || !node || !group || !canRunOn(state, { ...alloc, Job: job }, group, node))
-      return { failure: "the new node does not suit its group" };
+      return { failure: `${target} does not suit its group` };
     for (const task of group.Tasks) {
       const resolve = (text: string): string => resolveOn(node, { job, group, task }, text);
       const pull = imagePullOf(this.#context, alloc.Namespace, task, resolve);
@@ -169,7 +171,7 @@ export class TargetImages implements Reconciler {
         ? await pullAsTask(pull, pullOnce)
         : `its agent is too old to pull it for ${task.Driver}`;
       if (reason !== undefined)
-        return { failure: `the new node cannot get ${pull.Image}: ${reason}`.slice(0, FAILURE_LENGTH_MAX) };
+        return { failure: `${target} cannot get ${pull.Image}: ${reason}`.slice(0, FAILURE_LENGTH_MAX) };
     }
     return "ready";
   }

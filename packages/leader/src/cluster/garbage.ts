@@ -17,6 +17,7 @@ import {
   deploymentActive,
   disconnectPolicy,
   evalTerminal,
+  imageWaitRecordOf,
   type Evaluation,
   findGroup,
   hasEndedInPart,
@@ -121,8 +122,15 @@ export function isGarbageEvaluation(view: ReadView, evaluation: Evaluation, run:
     evalTerminal(evaluation) &&
     olderThan(run, evaluation.ModifyTime, keptMs) &&
     view.byIndex("allocations", "byEval", evaluation.ID).length === 0 &&
-    !recordsCurrentDiskWait(view, evaluation)
+    !recordsCurrentDiskWait(view, evaluation) &&
+    !recordsCurrentImageWait(view, evaluation)
   );
+}
+
+function recordsCurrentImageWait(view: ReadView, { ID, AwaitedImages, Namespace, JobID }: Evaluation): boolean {
+  const key = jobKey(Namespace, JobID);
+  const job = AwaitedImages ? view.get("jobs", key) : undefined;
+  return job !== undefined && imageWaitRecordOf(job, view.byIndex("evaluations", "byJob", key))?.ID === ID;
 }
 
 function recordsCurrentDiskWait(view: ReadView, { ID, AwaitedDisks, Namespace, JobID }: Evaluation): boolean {

@@ -1,16 +1,27 @@
-import type { AwaitedPull, PullStatus, SchedulerContext, SchedulerResult } from "@steppe/scheduler";
+import {
+  awaitedImagesOf,
+  type AwaitedPull,
+  type Pull,
+  type SchedulerContext,
+  type SchedulerResult,
+} from "@steppe/scheduler";
 import { timestampNs } from "@steppe/shared";
-import type { Change } from "@steppe/state";
+import { type Change, deploymentOf, jobKey, jobKeyOf } from "@steppe/state";
 import {
   type Deployment,
-  deploymentActive,
   DeploymentStatus,
   DeploymentStatusDescription,
+  EvalTrigger,
+  type Evaluation,
+  groupOnNode,
   imageWaitOf,
+  type Job,
+  JobType,
   withImageWait,
 } from "@steppe/structs";
 
 import type { Move, TargetImages } from "../allocations/target-images.js";
+import { jobEvaluation } from "../evaluations/job-evaluation.js";
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
 import { failDeployment } from "./deployment-failure.js";
@@ -32,19 +43,22 @@ interface Search {
 }
 
 /**
- * Carries out the pulls for which the scheduler keeps a group's last serving copy during a rolling update. The end of a
- * pull evaluates the job, and the scheduler then replaces the copy, chooses another node, or gives up, which fails the
- * deployment. A key is the ID of a deployment.
+ * Carries out the pulls for which the scheduler keeps old copies during a release. The end of a pull evaluates the job,
+ * and the scheduler then replaces the copy, chooses another node, or gives up. That fails the job's deployment. Without
+ * one, the scheduler asks again later. A key is that of a job.
  *
- * The searches are only in memory: the next leader evaluates each active deployment, and so begins them again.
+ * The searches are only in memory. The next leader evaluates each job that has an active deployment or a recorded pull,
+ * and so begins them again.
  */
 export class ReleasePulls implements Reconciler {
   readonly name = "release-pulls";
   readonly pace: Pace = { concurrency: 16 };
   readonly #context: LeaderContext;
   readonly #images: TargetImages;
-  /** By the ID of the deployment, and of the outdated allocation. */
+  /** By the key of the job, and the ID of the outdated allocation. */
   readonly #searches = new Map<string, Map<string, Search>>();
+  /** The keys of the jobs for which an earlier leader was pulling outside a deployment. */
+  readonly #inherited = new Set<string>();
   #queue: LoopQueue | undefined;
 
   constructor(context: LeaderContext, images: TargetImages) {
@@ -53,81 +67,120 @@ export class ReleasePulls implements Reconciler {
   }
 
   start(queue: LoopQueue): void {
+    const { state } = this.#context;
     this.#queue = queue;
-    for (const deployment of this.#context.state.scan("deployments"))
-      if (imageWaitOf(deployment) !== undefined) queue.enqueue(deployment.ID, SLOW_PULL_MS);
+    for (const deployment of state.scan("deployments"))
+      if (imageWaitOf(deployment) !== undefined) queue.enqueue(jobKeyOf(deployment), SLOW_PULL_MS);
+    for (const job of state.scan("jobs"))
+      if (awaitedImagesOf(state, job).some(({ IsPulling }) => IsPulling))
+        this.#inherited.add(jobKey(job.Namespace, job.ID));
+    for (const key of this.#inherited) queue.enqueue(key);
   }
 
   stop(): void {
     this.#searches.clear();
+    this.#inherited.clear();
   }
 
   observe(changes: readonly Change[]): void {
     if (this.#searches.size === 0) return;
-    for (const change of changes)
-      if (change.table === "deployments" && !(change.after && deploymentActive(change.after)))
-        this.#keepOnly(change.key, []);
+    for (const change of changes) {
+      if (change.table === "jobs") this.#keepWanted(change.key);
+      const deployment = change.table === "deployments" ? (change.after ?? change.before) : undefined;
+      if (deployment) this.#keepWanted(jobKeyOf(deployment));
+    }
   }
 
-  readonly pullsFor: NonNullable<SchedulerContext["pullsFor"]> = (deploymentID, allocID) =>
-    [...(this.#searches.get(deploymentID)?.get(allocID)?.pulls ?? [])].map(([nodeID, { readiness }]) => {
-      const status: PullStatus = typeof readiness === "string" ? readiness : "failed";
-      return [nodeID, status];
+  readonly pullsFor: NonNullable<SchedulerContext["pullsFor"]> = (job, allocID) => {
+    const search = this.#searches.get(jobKey(job.Namespace, job.ID))?.get(allocID);
+    if (search?.wanted.job.JobModifyIndex !== job.JobModifyIndex) return [];
+    return [...search.pulls].map(([nodeID, { readiness }]): Pull => {
+      if (typeof readiness === "string") return { nodeID, status: readiness };
+      return { nodeID, status: "failed", failure: readiness.failure };
     });
+  };
 
   /** Call it when a result has been committed. It begins the pulls that the result waits for, and ends the others. */
-  follow({ evaluation: { DeploymentID: id = "" }, awaitedPulls = [] }: SchedulerResult): void {
-    if (awaitedPulls.length === 0 && !this.#searches.has(id)) return;
-    const { state, clock } = this.#context;
-    const isRunning = state.get("deployments", id)?.Status === DeploymentStatus.running;
-    this.#keepOnly(id, isRunning ? awaitedPulls : []);
-    for (const wanted of isRunning ? awaitedPulls : []) {
-      const { allocID, nodeID, job, group } = wanted;
-      const searches = this.#searches.get(id) ?? new Map<string, Search>();
-      const fresh: Search = { wanted, sinceMs: clock.monotonicMs(), pulls: new Map(), evaluated: new Set() };
-      const search = searches.get(allocID) ?? fresh;
-      this.#searches.set(id, searches.set(allocID, search));
-      search.wanted = wanted;
-      if (wanted.isHopeless || search.pulls.has(nodeID)) continue;
-      // The scheduler has turned away from a node that still pulls.
-      for (const [other, { readiness }] of search.pulls) if (readiness === "pulling") search.pulls.delete(other);
-      search.pulls.set(nodeID, this.#images.begin(id, { allocID, job, group, nodeID }));
-    }
-    this.#queue?.enqueue(id);
+  follow({ evaluation, awaitedPulls = [] }: SchedulerResult): void {
+    if (awaitedPulls.length === 0 && this.#searches.size === 0) return;
+    const key = jobKeyOf(evaluation);
+    if (awaitedPulls.length === 0 && !this.#searches.has(key)) return;
+    const awaited = new Map(awaitedPulls.filter((one) => this.#isWanted(one)).map((one) => [one.allocID, one]));
+    this.#keepOnly(key, ({ allocID, job }) => awaited.get(allocID)?.job.JobModifyIndex === job.JobModifyIndex);
+    for (const wanted of awaited.values()) this.#pullFor(key, wanted);
+    this.#queue?.enqueue(key);
   }
 
-  #keepOnly(id: string, awaited: readonly AwaitedPull[]): void {
-    const searches = this.#searches.get(id);
-    for (const allocID of searches?.keys() ?? []) {
-      if (awaited.some((one) => one.allocID === allocID)) continue;
-      this.#images.end(id, allocID);
+  #pullFor(key: string, wanted: AwaitedPull): void {
+    const { allocID, nodeID, job, group } = wanted;
+    const searches = this.#searches.get(key) ?? new Map<string, Search>();
+    const sinceMs = this.#context.clock.monotonicMs();
+    const search: Search = searches.get(allocID) ?? { wanted, sinceMs, pulls: new Map(), evaluated: new Set() };
+    this.#searches.set(key, searches.set(allocID, search));
+    search.wanted = wanted;
+    for (const [other, pull] of wanted.isRetry ? search.pulls : []) {
+      if (typeof pull.readiness === "string") continue;
+      search.pulls.delete(other);
+      search.evaluated.delete(pull);
+    }
+    if (wanted.isHopeless || search.pulls.has(nodeID)) return;
+    // The scheduler has turned away from a node that still pulls.
+    for (const [other, { readiness }] of search.pulls) if (readiness === "pulling") search.pulls.delete(other);
+    search.pulls.set(nodeID, this.#images.begin(key, { allocID, job, group, nodeID }));
+  }
+
+  /** A resumption of a paused deployment evaluates the job, so its pulls end with the pause. */
+  #isWanted({ job, deploymentID }: AwaitedPull): boolean {
+    const { state } = this.#context;
+    if (state.get("jobs", jobKey(job.Namespace, job.ID))?.JobModifyIndex !== job.JobModifyIndex) return false;
+    return deploymentID === "" || state.get("deployments", deploymentID)?.Status === DeploymentStatus.running;
+  }
+
+  #keepWanted(key: string): void {
+    this.#keepOnly(key, (wanted) => this.#isWanted(wanted));
+  }
+
+  #keepOnly(key: string, keeps: (wanted: AwaitedPull) => boolean): void {
+    const searches = this.#searches.get(key);
+    for (const [allocID, { wanted }] of searches ?? []) {
+      if (keeps(wanted)) continue;
+      this.#images.end(key, allocID);
       searches?.delete(allocID);
     }
-    if (searches?.size === 0) this.#searches.delete(id);
+    if (searches?.size === 0) this.#searches.delete(key);
   }
 
-  async reconcile([id = ""]: readonly string[], run: LoopRun): Promise<void> {
+  async reconcile([key = ""]: readonly string[], run: LoopRun): Promise<void> {
     const { state, propose } = this.#context;
-    const deployment = state.get("deployments", id);
-    // A resumption evaluates the job.
-    if (deployment?.Status !== DeploymentStatus.running) return this.#keepOnly(id, []);
-    const searches = [...(this.#searches.get(id)?.values() ?? [])];
+    const job = state.get("jobs", key);
+    if (!job) return;
+    const latest = deploymentOf(state, job);
+    const deployment = latest?.Status === DeploymentStatus.running ? latest : undefined;
+    const searches = [...(this.#searches.get(key)?.values() ?? [])];
+    // The deployment of a job's other groups cannot end well without a group that has `max_parallel = 0`.
     const hopeless = searches.find(({ wanted }) => wanted.isHopeless);
-    if (hopeless) return await this.#fail(deployment, hopeless);
-    if (searches.length > 0) run.enqueue(id, POLL_MS);
+    if (deployment && hopeless) return await this.#fail(deployment, hopeless.wanted);
+    if (searches.some(({ wanted }) => !wanted.isHopeless)) run.enqueue(key, POLL_MS);
     const ended = searches.flatMap(({ pulls, evaluated }) =>
       [...pulls.values()]
         .filter((pull) => pull.readiness !== "pulling" && !evaluated.has(pull))
         .map((pull) => ({ pull, evaluated })),
     );
-    if (ended.length === 0) return await this.#describe(deployment, searches);
-    await propose("evalUpsert", { evaluations: [deploymentEvaluation(this.#context, deployment)] });
+    if (ended.length === 0 && !this.#inherited.has(key))
+      return deployment && (await this.#describe(deployment, searches));
+    await propose("evalUpsert", { evaluations: [this.#evaluationOf(job, deployment)] });
+    this.#inherited.delete(key);
     for (const { pull, evaluated } of ended) evaluated.add(pull);
   }
 
-  async #fail(deployment: Deployment, { pulls, wanted }: Search): Promise<void> {
-    const failures = [...pulls.values()].flatMap(({ readiness }) => (typeof readiness === "string" ? [] : readiness));
-    const reason = `${DeploymentStatusDescription.failedPull} ${wanted.group}: ${failures.at(-1)?.failure}`;
+  #evaluationOf(job: Job, deployment: Deployment | undefined): Evaluation {
+    const context = this.#context;
+    return deployment ? deploymentEvaluation(context, deployment) : jobEvaluation(context, job, EvalTrigger.imagePull);
+  }
+
+  async #fail(deployment: Deployment, wanted: AwaitedPull): Promise<void> {
+    const copy = groupOnNode(wanted.group, systemNodeOf(wanted));
+    const reason = `${DeploymentStatusDescription.failedPull} ${copy}: ${wanted.failure}`;
     await failDeployment(this.#context, deployment, reason, [wanted.group]);
   }
 
@@ -135,8 +188,8 @@ export class ReleasePulls implements Reconciler {
   async #describe(deployment: Deployment, searches: readonly Search[]): Promise<void> {
     const { clock, propose } = this.#context;
     const isShown = imageWaitOf(deployment) !== undefined;
-    const slow = searches.find(({ sinceMs }) => isShown || clock.monotonicMs() - sinceMs >= SLOW_PULL_MS);
-    const StatusDescription = withImageWait(deployment, slow?.wanted.group);
+    const slow = searches.find(({ sinceMs }) => isShown || clock.monotonicMs() - sinceMs >= SLOW_PULL_MS)?.wanted;
+    const StatusDescription = withImageWait(deployment, slow?.group, slow && systemNodeOf(slow));
     if (StatusDescription === deployment.StatusDescription) return;
     await propose("deploymentStatusUpdate", {
       update: { DeploymentID: deployment.ID, Status: DeploymentStatus.running, StatusDescription },
@@ -145,3 +198,6 @@ export class ReleasePulls implements Reconciler {
     });
   }
 }
+
+const systemNodeOf = ({ job, nodeID }: AwaitedPull): string | undefined =>
+  job.Type === JobType.system ? nodeID : undefined;

@@ -29,7 +29,7 @@ const MAX_PLAN_ATTEMPTS = 50;
 const FAILED_FOLLOW_UP_MS = 60_000;
 const FAILED_FOLLOW_UP_SPREAD_MS = 540_000;
 
-/** The pulls that rolling updates wait for: see deployments/release-pulls.ts. */
+/** The pulls that releases wait for: see deployments/release-pulls.ts. */
 type Pulls = Pick<SchedulerContext, "pullsFor"> & { follow(result: SchedulerResult): void };
 
 /**

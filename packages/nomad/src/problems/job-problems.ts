@@ -1,6 +1,6 @@
 // Which states of a job's health need a person. A start, a release, a restart and a move pass through bad states too.
 import { awaitedDisksOf, type Finding, schedulesBehind } from "@steppe/leader";
-import { isAbandonedBy, isFullyRunning } from "@steppe/scheduler";
+import { awaitedImagesOf, isAbandonedBy, isFullyRunning } from "@steppe/scheduler";
 import { namespaceFlag, NS_PER_MS } from "@steppe/shared";
 import { type Change, jobKey, jobKeyOf, type ReadView, rememberedRuns } from "@steppe/state";
 import {
@@ -420,6 +420,11 @@ function causeOf(view: ReadView, evidence: Evidence): Cause | undefined {
   const blocked = evaluations.filter(({ Status }) => Status === EvalStatus.blocked);
   if (awaitedDisksOf(view, job, evaluations).length > 0 || blocked.some(({ AwaitedJobs }) => !AwaitedJobs?.length))
     return { Summary: "cannot be placed" };
+  const imageWaits = awaitedImagesOf(view, job);
+  if (imageWaits.some(({ Failure }) => Failure !== ""))
+    return { Summary: `cannot get the images of version ${job.Version}` };
+  if (imageWaits.some(({ CreateTime }) => ageMs(CreateTime) >= START_MS_MAX))
+    return { Summary: `still waits for the images of version ${job.Version}` };
   if (isCrashing) return { Summary: "has crashed in the last ten minutes", isFading: true };
   const isIncomplete = health.State === JobHealthState.pending || health.State === JobHealthState.degraded;
   const changedNs = current.reduce((last, { ModifyTime }) => Math.max(last, ModifyTime), job.SubmitTime ?? 0);

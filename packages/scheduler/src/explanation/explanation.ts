@@ -8,6 +8,7 @@ import {
   deploymentActive,
   DeploymentStatus,
   describeAwaited,
+  describeAwaitedImages,
   evalTerminal,
   EvalTrigger,
   type Evaluation,
@@ -28,6 +29,7 @@ import { type SchedulerContext, SchedulerCache } from "../context.js";
 import { EvaluationRun } from "../evaluation-run.js";
 import { isFullyRunning } from "../pending-tasks.js";
 import { allocationName } from "../reconciliation/allocation-row.js";
+import { awaitedImagesOf } from "../reconciliation/image-waits.js";
 import { describeQueue } from "../reconciliation/launch-queue.js";
 import { presentGroup } from "../reconciliation/renamed-copies.js";
 import { unreportedStopNotes } from "../reconciliation/unreported-stops.js";
@@ -297,6 +299,7 @@ function notes(view: ReadView, job: Job): string[] {
     const note = deployment.JobVersion === job.Version ? deploymentNote(deployment) : undefined;
     if (note) found.push(note);
   }
+  for (const wait of awaitedImagesOf(view, job)) found.push(describeAwaitedImages(wait));
   for (const evaluation of view.byIndex("evaluations", "byJob", key)) {
     if (!evaluation.WaitUntil || evalTerminal(evaluation)) continue;
     if (evaluation.TriggeredBy === EvalTrigger.stopOrder)

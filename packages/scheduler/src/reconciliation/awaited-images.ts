@@ -1,14 +1,20 @@
-// A rolling update stops a group's last serving copy only for a node that has the images of the replacement.
-import { type ReadView, versionKey } from "@steppe/state";
+// A release stops the copies that nothing makes up for only when a node has the images of their replacements:
+// - in a rolling update of a service, the group's last serving copy;
+// - in a system job, the copy of each node, until that node has the images;
+// - in a service with `max_parallel = 0`, all copies, until the node of one replacement has the images.
+import { versionKey } from "@steppe/state";
 import {
   type Allocation,
   AllocClientStatus,
   type Deployment,
   DeploymentStatus,
+  EvalTrigger,
+  findGroup,
   hasNodeFeature,
   hasStarted,
   isUnresponsiveNode,
   type Job,
+  JobType,
   type Node,
   PROJECT_META,
   runsContainers,
@@ -28,6 +34,9 @@ import { presentGroup } from "./renamed-copies.js";
 
 /** After failures on this many nodes, the image is taken to be out of reach of all. */
 const FAILED_NODES_MAX = 3;
+
+/** The timer of a wait, and a user's `job run` or `job eval`. */
+const RETRY_TRIGGERS: readonly string[] = [EvalTrigger.imagePullRetry, EvalTrigger.jobRegister];
 
 /** A node of 0.2.0 lacks the route, and one of 0.3.0 would pull with Docker whatever driver the request names. */
 export const canPullAhead = (node: Node | undefined, { Driver }: Pick<Task, "Driver">): boolean =>
@@ -49,31 +58,73 @@ export function imageSearchOf(
   group: TaskGroup,
   previous: Allocation,
 ): ImageSearch | undefined {
-  const { view, deploymentID, context } = run;
+  const { view, context } = run;
   const tasks = pulledTasks(run, job, group);
-  if (!context.pullsFor || deploymentID === "" || tasks.length === 0 || !mayServeAgain(view, previous))
-    return undefined;
-  const pulls = new Map(context.pullsFor(deploymentID, previous.ID));
-  const nodesWith = (status: PullStatus): string[] => [...pulls.keys()].filter((id) => pulls.get(id) === status);
-  const failed = new Set(nodesWith("failed"));
+  if (!context.pullsFor || tasks.length === 0 || !mayServeAgain(run, previous)) return undefined;
+  const isRolling = usesDeployments(job, group);
+  const deploymentID = isRolling ? runningDeploymentID(run) : "";
+  // A service's copy that has missed its deployment is not the last: the copies of that deployment serve.
+  if (isRolling && deploymentID === "" && job.Type === JobType.service) return undefined;
+  const isRetry =
+    deploymentID === "" &&
+    RETRY_TRIGGERS.includes(run.evaluation.TriggeredBy) &&
+    !run.recordedImageWait(group.Name)?.IsPulling;
+  const pulls = context.pullsFor(job, previous.ID).filter(({ status }) => !isRetry || status !== "failed");
+  const lastWith = (wanted: PullStatus) => pulls.findLast(({ status }) => status === wanted);
+  const failed = new Set(pulls.filter(({ status }) => status === "failed").map(({ nodeID }) => nodeID));
   // An image that is in no registry is most likely where the group runs now.
   const home = failed.size > 0 && !failed.has(previous.NodeID) ? previous.NodeID : "";
   return {
     failed,
-    preferred: view.get("nodes", nodesWith("ready").at(-1) ?? nodesWith("pulling").at(-1) ?? home),
+    preferred: view.get("nodes", (lastWith("ready") ?? lastWith("pulling"))?.nodeID ?? home),
     awaitedOn(node, leaving) {
-      const status = pulls.get(node.ID);
+      const status = pulls.find(({ nodeID }) => nodeID === node.ID)?.status;
       if (status === "ready" || !tasks.every((task) => canPullAhead(node, task))) return undefined;
-      if (hasServingCopy(run, group, leaving)) return undefined;
-      const isHopeless = status === "failed" || failed.size >= FAILED_NODES_MAX;
-      return { deploymentID, job, group: group.Name, allocID: previous.ID, nodeID: node.ID, isHopeless };
+      if (job.Type === JobType.service)
+        if (isRolling ? hasServingCopy(run, group, leaving) : hasSwitched(run, job, group)) return undefined;
+      return {
+        deploymentID,
+        job,
+        group: group.Name,
+        allocID: previous.ID,
+        nodeID: node.ID,
+        failure: lastWith("failed")?.failure,
+        isHopeless: status === "failed" || failed.size >= FAILED_NODES_MAX,
+        isRetry,
+      };
     },
   };
 }
 
+/** A deployment that this evaluation creates is not in the state yet. */
+function runningDeploymentID({ view, deploymentID }: EvaluationRun): string {
+  const status = view.get("deployments", deploymentID)?.Status ?? DeploymentStatus.running;
+  return status === DeploymentStatus.running ? deploymentID : "";
+}
+
 /**
- * Whether a running deployment has yet to start a copy of the group, and so to show that a node can get its images. An
- * old copy that is lost, has failed or moves then returns in its own version.
+ * The placements of a service's group, in their order. With `max_parallel = 0` the first update that can wait decides
+ * for all, so those that cannot come last.
+ */
+export function inPullOrder(
+  run: EvaluationRun,
+  job: Job,
+  group: TaskGroup,
+  placements: readonly Placement[],
+): readonly Placement[] {
+  if (usesDeployments(job, group) || pulledTasks(run, job, group).length === 0) return placements;
+  const cannotWait = ({ cause, previous }: Placement): boolean =>
+    cause === "update" && previous !== null && !mayServeAgain(run, previous);
+  return [...placements.filter((one) => !cannotWait(one)), ...placements.filter(cannotWait)];
+}
+
+/** Whether a service's group with `max_parallel = 0` gets no copy of the new version, because one update waits. */
+export const holdsAllCopies = ({ awaitedPulls }: EvaluationRun, { Name }: TaskGroup): boolean =>
+  awaitedPulls.some(({ group, deploymentID }) => group === Name && deploymentID === "");
+
+/**
+ * Whether a release that has begun has yet to start a copy of the group, and so to show that a node can get its images.
+ * An old copy that is lost, has failed or moves then returns in its own version.
  */
 export function awaitsImages(
   run: EvaluationRun,
@@ -82,9 +133,16 @@ export function awaitsImages(
   allocs: readonly Allocation[],
   current: Deployment | undefined,
 ): boolean {
-  if (current?.Status !== DeploymentStatus.running || pulledTasks(run, job, group).length === 0) return false;
-  return !allocs.some((alloc) => isOfVersion(alloc, job) && hasStarted(alloc));
+  if (pulledTasks(run, job, group).length === 0) return false;
+  if (allocs.some((alloc) => isOfVersion(alloc, job) && hasStarted(alloc))) return false;
+  return usesDeployments(job, group)
+    ? current?.Status === DeploymentStatus.running
+    : run.recordedImageWait(group.Name) !== undefined;
 }
+
+/** Whether the node can pull for the group's update while an old copy runs there. */
+export const pullsAheadOn = (run: EvaluationRun, job: Job, group: TaskGroup, node: Node): boolean =>
+  pulledTasks(run, job, group).every((task) => canPullAhead(node, task));
 
 /**
  * The node for an old copy that returns in its own version: its last one, because the registry that delays the release
@@ -106,20 +164,28 @@ export function nodeWithOldImages(
 
 /** The tasks whose images an update pulls ahead. The command of a Compose release has pulled already. */
 function pulledTasks({ context }: EvaluationRun, job: Job, group: TaskGroup): Task[] {
-  if (!context.pullsFor || !usesDeployments(job, group) || job.Meta?.[PROJECT_META] !== undefined) return [];
+  const isReleased = job.Type === JobType.service || job.Type === JobType.system;
+  if (!context.pullsFor || !isReleased || job.Meta?.[PROJECT_META] !== undefined) return [];
   return group.Tasks.some(mayProvideImage) ? [] : group.Tasks.filter(({ Driver }) => runsContainers(Driver));
 }
 
-/** Whether the allocation, or its version of the job, has passed a deployment. */
-export const isProven = (
-  view: ReadView,
-  { DeploymentStatus: status, Job: { Namespace, ID, Version } }: Allocation,
-): boolean => status?.Healthy ?? view.get("jobVersions", versionKey(Namespace, ID, Version))?.Stable === true;
+/**
+ * Whether the allocation, or its version of the job, has passed a deployment. Nothing judges a version without
+ * deployments, so it is enough that one of its copies has started.
+ */
+export function isProven({ view, allocs }: EvaluationRun, alloc: Allocation): boolean {
+  const { DeploymentStatus: status, Job: own, TaskGroup: name } = alloc;
+  if (typeof status?.Healthy === "boolean") return status.Healthy;
+  if (view.get("jobVersions", versionKey(own.Namespace, own.ID, own.Version))?.Stable === true) return true;
+  const group = findGroup(own, name);
+  if (!group || usesDeployments(own, group)) return false;
+  return allocs.some((one) => one.TaskGroup === name && isOfVersion(one, own) && hasStarted(one));
+}
 
 /** A copy of a version that has worked counts also while it restarts or fails a check, which may last a moment. */
-const mayServeAgain = (view: ReadView, alloc: Allocation): boolean =>
-  mayServe(view, alloc) ||
-  (isProven(view, alloc) && !waitsForEngine(alloc) && withoutSilentCopies(view, [alloc]).length > 0);
+const mayServeAgain = (run: EvaluationRun, alloc: Allocation): boolean =>
+  mayServe(run.view, alloc) ||
+  (isProven(run, alloc) && !waitsForEngine(alloc) && withoutSilentCopies(run.view, [alloc]).length > 0);
 
 /** A prestart task that can reach the engine may build or load the image, which no pull would find. */
 function mayProvideImage({ Lifecycle, Driver, Config, VolumeMounts }: Task): boolean {
@@ -134,3 +200,7 @@ const hasServingCopy = ({ view, allocs, usage }: EvaluationRun, group: TaskGroup
     (one) =>
       !usage.stops(one) && presentGroup(one) === group.Name && !leaving.includes(one) && isKnownToServe(view, one),
   );
+
+/** Whether this plan has begun to replace the group's copies, or a copy of the new version has started. */
+const hasSwitched = ({ allocs, updatedGroups }: EvaluationRun, job: Job, { Name }: TaskGroup): boolean =>
+  updatedGroups.has(Name) || allocs.some((one) => one.TaskGroup === Name && isOfVersion(one, job) && hasStarted(one));

@@ -9,7 +9,7 @@ import {
   terminalStatus,
 } from "@steppe/structs";
 import { allocationName } from "./allocation-row.js";
-import { imageSearchOf, nodeWithOldImages } from "./awaited-images.js";
+import { holdsAllCopies, imageSearchOf, inPullOrder, nodeWithOldImages } from "./awaited-images.js";
 import { usesDeployments } from "./deployments.js";
 import { awaitedDiskNode } from "./disk-wait.js";
 import { type EvaluationRun, isChoice } from "../evaluation-run.js";
@@ -32,11 +32,13 @@ export function* placeAll(
   group: TaskGroup,
   { placements, missing, nextMissing, spare }: GroupChanges,
 ): Generator<void, void> {
-  for (const [i, placement] of placements.entries()) {
+  for (const [i, placement] of inPullOrder(run, job, group, placements).entries()) {
+    if (placement.cause === "update" && holdsAllCopies(run, group)) continue;
     if (run.batchIsFull) return run.deferToNextBatch(group, placements.length - i + missing);
     yield* placeOne(run, job, group, placement, placement.canary ? spare : run.standIns);
     if (i % PLACEMENTS_PER_SLICE === 0) yield;
   }
+  if (holdsAllCopies(run, group)) return;
   const withOwnVolume = [
     ...run.volumes.claimsOf(group).map(({ AllocIndex }) => AllocIndex),
     ...run.volumes.csi.indexesWithOwnVolume(job.Namespace, group),
@@ -133,8 +135,13 @@ function* placeOne(
   const rescheduleTracker = trackerOf(placement, group, run.context.nowMs);
   const [id, canary] = [run.context.random.uuid(), placement.canary ?? false];
   run.place(job, { id, name, group, deploymentID, canary, previous, rescheduleTracker }, outcome);
+  if (!startsFirst) stopPredecessor(run, group, placement);
+}
+
+function stopPredecessor(run: EvaluationRun, group: TaskGroup, { previous, cause }: Placement): void {
   const reason = STOP_REASONS[cause];
-  if (previous && reason !== undefined && !startsFirst) run.builder.stop({ alloc: previous, reason });
+  if (previous && reason !== undefined) run.builder.stop({ alloc: previous, reason });
+  if (cause === "update") run.updatedGroups.add(group.Name);
 }
 
 function queue(run: EvaluationRun, { Name }: TaskGroup): void {

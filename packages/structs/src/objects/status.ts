@@ -53,6 +53,8 @@ export const EvalTrigger = {
   reconnect: "reconnect",
   maxDisconnectTimeout: "max-disconnect-timeout",
   stopOrder: "stop-order",
+  imagePull: "image-pull",
+  imagePullRetry: "image-pull-retry",
 } as const;
 
 export const AllocDesiredStatus = { run: "run", stop: "stop", evict: "evict" } as const;
@@ -143,11 +145,17 @@ export function imageWaitOf({ Status, StatusDescription }: DescribedStatus): str
   return at < 0 ? undefined : StatusDescription.slice(at + "; ".length);
 }
 
-/** A running deployment's description while `group` waits for a pull, or while none does. */
-export function withImageWait({ StatusDescription }: DescribedStatus, group: string | undefined): string {
+/** A running deployment's description while `group`, or a system job's copy, waits for a pull, or while none does. */
+export function withImageWait({ StatusDescription }: DescribedStatus, group?: string, nodeID?: string): string {
   const [plain = ""] = StatusDescription.split(IMAGE_WAIT);
-  return group === undefined ? plain : `${plain}${IMAGE_WAIT}${group} stays until the new node has pulled the images`;
+  if (group === undefined) return plain;
+  const puller = nodeID ? "that node" : "the new node";
+  return `${plain}${IMAGE_WAIT}${groupOnNode(group, nodeID)} stays until ${puller} has pulled the images`;
 }
+
+/** Names a group in a sentence about a pull, and for a system job the node. */
+export const groupOnNode = (group: string, nodeID?: string): string =>
+  nodeID ? `${group} on node ${nodeID.slice(0, 8)}` : group;
 
 /** Whether the servers have ended a Compose project's deployment without the unchanged services that were down. */
 export const hasEndedInPart = (deployment: Pick<Deployment, "Status" | "StatusDescription"> | undefined): boolean =>

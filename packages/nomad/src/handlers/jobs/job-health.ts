@@ -4,10 +4,12 @@ import {
   type Allocation,
   type AllocationProblem,
   type AwaitedDisk,
+  type AwaitedImages,
   clientTerminal,
   deploymentActive,
   DeploymentStatus,
   describeAwaited,
+  describeAwaitedImages,
   EvalStatus,
   type Evaluation,
   failureReason,
@@ -43,6 +45,7 @@ import { crashingUntil, UNTIL_CHANGED_NS } from "../allocations/crash.js";
 export interface JobFacts extends ProblemFacts {
   readonly evaluations: readonly Evaluation[];
   readonly awaitedDisks?: readonly AwaitedDisk[];
+  readonly awaitedImages?: readonly AwaitedImages[];
   readonly approvedCountOf?: (groupName: string) => number | undefined;
   /** Says that the group's volumes are on a node that is down or removed, if they are. */
   readonly strandedVolumesOf?: (groupName: string) => string | undefined;
@@ -141,6 +144,7 @@ function find(facts: Findings): Finding {
   const [state, description] = crashed(facts) ??
     ended(facts) ??
     rollingOut(facts) ??
+    pulling(facts) ??
     incomplete(facts) ?? [JobHealthState.healthy, ""];
   const [restarts] = describeRollingRestarts(job, facts.allocations, facts.approvedCountOf);
   if (restarts === undefined) return (state === JobHealthState.healthy && unchecked(facts)) || [state, description];
@@ -222,6 +226,15 @@ function rollingOut(facts: Findings): Finding | undefined {
   if (current.length === 0 && obstacle !== undefined) return undefined;
   if (problem !== undefined && !current.some(isFullyRunning)) return undefined;
   return [JobHealthState.deploying, obstacle === undefined ? detailed : `${obstacle.text}; ${detailed}`];
+}
+
+/** The finding for a release without a deployment whose old copies stay for the images. */
+function pulling(facts: Findings): Finding | undefined {
+  const { awaitedImages: waits = [] } = facts;
+  const wait = waits.find(({ Failure }) => Failure !== "") ?? waits[0];
+  if (wait === undefined) return undefined;
+  const [state, more] = incomplete(facts) ?? [wait.Failure === "" ? JobHealthState.deploying : JobHealthState.degraded];
+  return [state, more === undefined ? describeAwaitedImages(wait) : `${describeAwaitedImages(wait)}; ${more}`];
 }
 
 /** True after the copies of a failed deployment have been rescheduled with success. */

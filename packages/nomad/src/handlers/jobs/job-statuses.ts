@@ -1,5 +1,6 @@
 import { compileFilter, filterRowSchemas } from "@steppe/api";
 import { awaitedDisksOf } from "@steppe/leader";
+import { awaitedImagesOf } from "@steppe/scheduler";
 import { approvedCount, jobKey, modifyKey, newestRunFirst, type ReadView, rememberedRuns } from "@steppe/state";
 import {
   type Allocation,
@@ -133,6 +134,7 @@ export function healthIn(view: ReadView, job: Job, nowMs: number): JobHealth {
     ...problemFacts(view, job, nowMs),
     evaluations,
     awaitedDisks: awaitedDisksOf(view, job, evaluations),
+    awaitedImages: awaitedImagesOf(view, job),
     approvedCountOf: (group) => approvedCount(view, job, group),
     strandedVolumesOf: (group) => describeStrandedVolumes(view, job, group),
     lastRun: lastRun ? healthIn(view, lastRun, nowMs) : collectedFailure(view, job),

@@ -204,7 +204,7 @@ test.each([
 
 test.each([
   ["another copy serves", { Count: 2 }, {}, "docker"],
-  ["the group has no deployments", { Update: { MaxParallel: 0 } }, {}, "docker"],
+  ["the job is a batch job", {}, { Type: "batch" }, "docker"],
   ["the job is a Compose project", {}, { Meta: { [PROJECT_META]: "web" } }, "docker"],
   ["no task is a container", {}, {}, "mock_driver"],
 ])("no node is asked if %s", async (_, ...rest) => {

@@ -72,6 +72,20 @@ export const AwaitedDiskSchema = struct("AwaitedDisk", {
 });
 export interface AwaitedDisk extends Static<typeof AwaitedDiskSchema> {}
 
+/** A group whose old copies stay until the new images have been pulled, outside a deployment. */
+export const AwaitedImagesSchema = struct("AwaitedImages", {
+  TaskGroup: str(),
+  /** For a system job: one of the nodes that lack the images. `Failure` is about this node. */
+  NodeID: str(),
+  /** False while the servers wait to repeat the pulls that have failed. */
+  IsPulling: bool(),
+  /** The last error. It stays during a retry. */
+  Failure: str(),
+  /** When the wait began. */
+  CreateTime: nanos(),
+});
+export interface AwaitedImages extends Static<typeof AwaitedImagesSchema> {}
+
 /**
  * A request for the scheduler to reconcile one job. Times are in nanoseconds, except `WaitUntil` (RFC 3339). Empty
  * values are omitted.
@@ -101,6 +115,7 @@ export const EvaluationSchema = struct("Evaluation", {
   QuotaLimitReached: omit(str()),
   AwaitedJobs: omit(list(AwaitedJobSchema)),
   AwaitedDisks: omit(list(AwaitedDiskSchema)),
+  AwaitedImages: omit(list(AwaitedImagesSchema)),
   EscapedComputedClass: omit(bool()),
   AnnotatePlan: omit(bool()),
   QueuedAllocations: omit(map(int())),

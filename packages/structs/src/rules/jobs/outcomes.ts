@@ -2,6 +2,7 @@
 // This module imports no schema, so that the command line and the browser can load it quickly.
 import type { Allocation } from "../../objects/allocations/allocation.js";
 import type { TaskState } from "../../objects/allocations/task-state.js";
+import type { AwaitedImages, Evaluation } from "../../objects/evaluations/evaluation.js";
 import type { Dependency } from "../../objects/jobs/dependency.js";
 import type { Job } from "../../objects/jobs/job.js";
 import type { TaskGroup } from "../../objects/jobs/task-group.js";
@@ -9,6 +10,7 @@ import {
   AllocClientStatus,
   AllocDesiredStatus,
   clientTerminal,
+  groupOnNode,
   hasDoneItsWork,
   isStopping,
   JobType,
@@ -195,4 +197,18 @@ export function restartObstacle<Alloc extends AllocationFacts & Pick<Allocation,
   const lacking = Count - own.filter((alloc) => !clientTerminal(alloc) || alloc.FollowupEvalID).length;
   const isHeldBack = lacking >= (Update?.MaxParallel || 1) && own.some(isServing);
   return isHeldBack ? own.find((alloc) => clientTerminal(alloc) && !alloc.FollowupEvalID) : undefined;
+}
+
+/** The scheduler's last run among a job's `evaluations`, if it has kept old copies for the images of this version. */
+export function imageWaitRecordOf<Row extends Pick<Evaluation, "SnapshotIndex" | "AwaitedImages">>(
+  { JobModifyIndex }: Pick<Job, "JobModifyIndex">,
+  evaluations: readonly Row[],
+): Row | undefined {
+  const lastIndex = evaluations.reduce((last, { SnapshotIndex = 0 }) => Math.max(last, SnapshotIndex), JobModifyIndex);
+  return evaluations.find((one) => one.SnapshotIndex === lastIndex && one.AwaitedImages);
+}
+
+export function describeAwaitedImages({ TaskGroup, NodeID, Failure }: AwaitedImages): string {
+  const wait = `group ${groupOnNode(TaskGroup, NodeID)} keeps its old version until the new images have been pulled`;
+  return Failure === "" ? wait : `${wait}: ${Failure}`;
 }
