@@ -36,7 +36,7 @@ export interface Release {
   readonly needsTrial?: boolean;
 }
 
-const superseded = (name: NamespacedId): Verdict =>
+export const superseded = (name: NamespacedId): Verdict =>
   failed(`Job "${name.ID}" was stopped or changed before it finished`, `${commandFor("timeline", name)} shows how`);
 
 export const refusedPort = (name: NamespacedId, refusal: string): Verdict =>

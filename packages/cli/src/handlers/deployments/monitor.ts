@@ -15,6 +15,7 @@ import { idText, nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { readThroughOutage } from "../../outage.js";
 import { byId, jobOf } from "../../request.js";
+import { awaitImages } from "../../waiting/images.js";
 import { awaitCopies, judgeRun, refusedPort, type Release, retryAdvice } from "../../waiting/jobs.js";
 import { awaitOldCopies } from "../../waiting/old-copies.js";
 import { isPortRefusal, startFailuresOf } from "../../waiting/start-failures.js";
@@ -67,6 +68,8 @@ export async function monitorEvaluation(
       out.line(`    Evaluation "${idText(evaluation.BlockedEval, verbose)}" waits for capacity to place the rest`);
   }
   for (const line of [...waitLines(evaluation.AwaitedJobs), ...diskWaitLines(evaluation)]) out.line(`    ${line}`);
+  for (const { TaskGroup } of evaluation.AwaitedImages ?? [])
+    out.line(`    Task Group "${TaskGroup}" keeps its old version until the new images have been pulled`);
   return { evaluation, placed: placed.filter(({ CreateIndex }) => CreateIndex >= evaluation.CreateIndex).length };
 }
 
@@ -104,12 +107,17 @@ export async function monitorRelease(
     const verdict = await monitorDeployment(invocation, evaluation.DeploymentID, copies?.checksPorts, endsEarly);
     if (verdict !== DONE) return report(invocation, verdict);
   }
+  if (evaluation.AwaitedImages) {
+    const verdict = await awaitImages(invocation, evaluation);
+    if (verdict !== DONE) return report(invocation, verdict);
+  }
   const job = jobOf(evaluation);
   if (copies === undefined)
     return report(invocation, evaluation.DeploymentID ? await awaitOldCopies(invocation, job) : placement);
   const release = { ...copies, job, index: evaluation.CreateIndex };
   if (!evaluation.Type.endsWith("batch")) {
-    const verdict = await awaitCopies(invocation, { ...release, needsTrial: placed > 0 && !evaluation.DeploymentID });
+    const needsTrial = (placed > 0 && !evaluation.DeploymentID) || Boolean(evaluation.AwaitedImages);
+    const verdict = await awaitCopies(invocation, { ...release, needsTrial });
     // `job scale` waits for the surplus of its group by itself.
     const awaitsOld = verdict === DONE && copies.group === undefined;
     return report(invocation, awaitsOld ? await awaitOldCopies(invocation, job) : verdict);

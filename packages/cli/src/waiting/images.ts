@@ -1,0 +1,35 @@
+// Without a deployment, only the job's evaluations say that its old copies stay for the new images.
+import type { Evaluation } from "@steppe/structs";
+import { describeAwaitedImages, imageWaitRecordOf } from "@steppe/structs/outcomes";
+
+import type { Invocation } from "../invocation.js";
+import { byId, jobOf } from "../request.js";
+import { superseded } from "./jobs.js";
+import { commandFor, DONE, failed, PATIENCE_MS, unfinished, type Verdict } from "./verdict.js";
+import { wait, waitingFor } from "./wait.js";
+
+/** Waits until the copies that `evaluation` has kept for the images are replaced, or the pulls have failed. */
+export function awaitImages(invocation: Invocation, evaluation: Evaluation): Promise<Verdict> {
+  const { api } = invocation;
+  const name = jobOf(evaluation);
+  return wait(invocation, async (state) => {
+    // The job is read last, so that a later version's evaluation cannot pass for the end of this wait.
+    const evaluations = await api.request("listJobEvaluations", byId(name));
+    const job = await api.find("getJob", byId(name));
+    if (job === undefined || job.JobModifyIndex > (evaluation.SnapshotIndex ?? 0)) return superseded(name);
+    const waits = imageWaitRecordOf(job, evaluations)?.AwaitedImages ?? [];
+    const [first] = waits;
+    if (first === undefined) return DONE;
+    const hopeless = waits.find(({ IsPulling }) => !IsPulling);
+    const why = commandFor("why", name);
+    const version = `Version ${job.Version} of job "${name.ID}"`;
+    if (hopeless)
+      return failed(
+        `${version} was not released${hopeless.NodeID ? " on every node" : ""}: ${describeAwaitedImages(hopeless)}`,
+        `Run a corrected job file. Until then the servers repeat the pull, and release this version if it succeeds: see ${why}`,
+      );
+    if (state.hasLasted(PATIENCE_MS))
+      return unfinished(`${version} is not released yet: ${describeAwaitedImages(first)}`, `See why with ${why}`);
+    return waitingFor(`the nodes to pull the images of job "${name.ID}"`, name);
+  });
+}
