@@ -18,9 +18,9 @@ import {
 import { type AwaitedPull, SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
 import { unmetDependencies } from "./reconciliation/dependencies.js";
 import { describeDiskWait } from "./reconciliation/disk-wait-terms.js";
-import { awaitedImagesOf, recordImageWaits } from "./reconciliation/image-waits.js";
 import { keptVersions } from "./reconciliation/kept-versions.js";
 import { earlierAllocations } from "./reconciliation/predecessors.js";
+import { awaitedImagesOf } from "./reconciliation/recorded-image-waits.js";
 import { findRegrouping, type Regrouping } from "./reconciliation/regrouping.js";
 import { copiesOf, newGroupNames } from "./reconciliation/renamed-copies.js";
 import { awaitedQueue } from "./reconciliation/launch-queue.js";
@@ -295,8 +295,8 @@ export class EvaluationRun {
   }
 
   /** Builds the result. The evaluation is complete, unless it was a blocked one and still cannot place everything. */
-  finish(): SchedulerResult {
-    const result = this.#result(recordImageWaits(this));
+  finish(awaitedImages: AwaitedImages[] | undefined): SchedulerResult {
+    const result = this.#result(awaitedImages);
     return this.awaitedPulls.length === 0 ? result : { ...result, awaitedPulls: this.awaitedPulls };
   }
 

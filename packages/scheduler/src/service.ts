@@ -28,6 +28,7 @@ import {
 } from "./reconciliation/deployments.js";
 import { diskHolders } from "./reconciliation/disk-holders.js";
 import { evaluateAgain, evaluateAt, FollowUps } from "./reconciliation/follow-ups.js";
+import { recordImageWaits } from "./reconciliation/image-waits.js";
 import { applyInterruptions } from "./reconciliation/interruptions.js";
 import { acceptLateResults } from "./reconciliation/late-results.js";
 import { stoppingCopies } from "./reconciliation/unreported-stops.js";
@@ -76,7 +77,7 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
         allocs.filter((one) => !regrouped.has(one) && !held.has(one)),
       );
   }
-  if (!job) return run.finish();
+  if (!job) return run.finish(recordImageWaits(run));
 
   const works: GroupWork[] = [];
   for (const group of groups) works.push(yield* reconcile(run, job, group, byGroup.get(group.Name) ?? [], deployments));
@@ -97,7 +98,7 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
     yield;
   }
   if (run.standIns.length > 0 && run.deploymentID === "") evaluateAgain(run, run.builder.plan.placed.size > 0);
-  return run.finish();
+  return run.finish(recordImageWaits(run));
 }
 
 /** The copies of split or merged groups stop as those of the new groups begin to serve. */

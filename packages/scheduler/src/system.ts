@@ -30,6 +30,7 @@ import {
 import { type EvaluationRun, isChoice } from "./evaluation-run.js";
 import { diskHolders } from "./reconciliation/disk-holders.js";
 import { evaluateAgain } from "./reconciliation/follow-ups.js";
+import { recordImageWaits } from "./reconciliation/image-waits.js";
 import { noUpdates } from "./reconciliation/reconciler.js";
 import { nextTracker, systemEvictionPolicy } from "./reconciliation/reschedule.js";
 import { withoutNeedlessCanaries } from "./reconciliation/reverts.js";
@@ -91,7 +92,7 @@ export function* scheduleSystem(run: EvaluationRun): Generator<void, SchedulerRe
         allocs.filter((one) => !held.has(one)),
       );
   }
-  if (!job) return run.finish();
+  if (!job) return run.finish(recordImageWaits(run));
   const works: GroupWork[] = [];
   for (const group of groups) works.push(yield* examineGroup(run, job, group, byGroup.get(group.Name) ?? [], current));
   const deploying = current ? continueDeployment(run, works, current) : beginDeployment(run, job, works);
@@ -119,7 +120,7 @@ export function* scheduleSystem(run: EvaluationRun): Generator<void, SchedulerRe
     const waits = run.awaitedPulls.some(({ group }) => group === work.group.Name);
     stopLeftovers(run, { ...work, keepsOldVersion: work.keepsOldVersion || waits }, deploying);
   }
-  return run.finish();
+  return run.finish(recordImageWaits(run));
 }
 
 /** Finds the nodes that need a placement, and stops surplus allocations. */

@@ -29,7 +29,7 @@ import { type SchedulerContext, SchedulerCache } from "../context.js";
 import { EvaluationRun } from "../evaluation-run.js";
 import { isFullyRunning } from "../pending-tasks.js";
 import { allocationName } from "../reconciliation/allocation-row.js";
-import { awaitedImagesOf } from "../reconciliation/image-waits.js";
+import { awaitedImagesOf } from "../reconciliation/recorded-image-waits.js";
 import { describeQueue } from "../reconciliation/launch-queue.js";
 import { presentGroup } from "../reconciliation/renamed-copies.js";
 import { unreportedStopNotes } from "../reconciliation/unreported-stops.js";

@@ -1,45 +1,16 @@
 // A wait for images outside a deployment has no row of its own, so the scheduler's last run of the job is its record.
 // Nothing can fail there either: the job stays at its new version, and the pulls are repeated until one succeeds.
 import { NS_PER_MS, parseTimestampMs, timestampNs } from "@steppe/shared";
-import { jobKey, jobKeyOf, type ReadView } from "@steppe/state";
-import {
-  AllocClientStatus,
-  type AwaitedImages,
-  EvalStatus,
-  EvalTrigger,
-  imageWaitRecordOf,
-  type Job,
-  JobType,
-  runsContainers,
-  terminalStatus,
-} from "@steppe/structs";
+import { jobKeyOf } from "@steppe/state";
+import { type AwaitedImages, EvalStatus, EvalTrigger, JobType } from "@steppe/structs";
 
 import type { AwaitedPull } from "../context.js";
 import type { EvaluationRun } from "../evaluation-run.js";
 import { isOfVersion } from "./classification.js";
 import { evaluateAt } from "./follow-ups.js";
-import { copiesOf, presentGroup } from "./renamed-copies.js";
+import { mayAwaitImages } from "./recorded-image-waits.js";
 
 const RETRY_MS = { least: 30_000, most: 300_000 };
-
-/** The groups whose old copies stay for the images of the job's version, outside a deployment. */
-export function awaitedImagesOf(view: ReadView, job: Job): AwaitedImages[] {
-  if (!mayAwaitImages(job)) return [];
-  const key = jobKey(job.Namespace, job.ID);
-  const recorded = imageWaitRecordOf(job, view.byIndex("evaluations", "byJob", key))?.AwaitedImages;
-  if (!recorded) return [];
-  const allocs = copiesOf(view, job);
-  // The collector may have deleted a later evaluation that has ended the wait.
-  return recorded.filter(({ TaskGroup }) => {
-    const own = allocs.filter((one) => presentGroup(one) === TaskGroup);
-    const present = own.filter((one) => !terminalStatus(one) && one.ClientStatus !== AllocClientStatus.unknown);
-    return present.some((one) => !isOfVersion(one, job)) || !own.some((one) => isOfVersion(one, job));
-  });
-}
-
-const mayAwaitImages = ({ Type, TaskGroups }: Job): boolean =>
-  (Type === JobType.service || Type === JobType.system) &&
-  TaskGroups.some(({ Tasks }) => Tasks.some(({ Driver }) => runsContainers(Driver)));
 
 /** The record of this run's waits. It also plans their retry, or cancels that if none is left. */
 export function recordImageWaits(run: EvaluationRun): AwaitedImages[] | undefined {
