@@ -13,12 +13,15 @@ import { type ImageDetails, inspectImage, parseReference, repositoryOf } from ".
 import { hasOwnLogin } from "./image-owners.js";
 import type { ImageSpace } from "./image-space.js";
 import { LayerExpansions } from "./layer-expansions.js";
+import { PullWatch, STALL_MS } from "./pull-watch.js";
 import { registryAuth, registryOf } from "./registry-credentials.js";
 import { proofByRegistry } from "./registry-proof.js";
+import { Repository } from "./repository.js";
 import { isIngress, tenantOf } from "./tenants.js";
 
 /** Long enough for an old copy to stop, and for its replacement to get as far as its image. */
 const FAILURE_AHEAD_MS = 120_000;
+const PROBE_TIMEOUT_MS = 15_000;
 
 export interface ImageRequest {
   readonly image: string;
@@ -47,10 +50,26 @@ export interface ImageRequest {
   readonly signal: AbortSignal;
 }
 
-interface Download {
+/** One pull, which all requests for the same image with the same rights share. */
+interface SharedPull {
+  readonly done: Promise<void>;
+  readonly watch: PullWatch;
+  readonly cancel: AbortController;
+  readonly waiting: Set<ImageRequest>;
+  /** A task has started with the node's image instead. */
+  wasSkipped?: true;
+}
+
+interface Target {
   readonly request: ImageRequest;
   readonly name: string;
   readonly tag: string;
+  readonly watch: PullWatch;
+  /** For the agent's own requests to the registry. */
+  readonly send: ImageSource["sendToRegistry"] | undefined;
+}
+
+interface Download extends Target {
   readonly signal: AbortSignal;
   readonly onActivity: (line: PullProgress) => void;
 }
@@ -65,7 +84,7 @@ export class Images {
   readonly #engine: Engine;
   readonly #clock: Clock;
   readonly #cleaner: ImageCleaner | undefined;
-  readonly #pulls = new Map<string, Promise<void>>();
+  readonly #pulls = new Map<string, SharedPull>();
   /** The pulls of `latest` for a release or a move that have just failed, by name and tenant. */
   readonly #failedAhead = new Map<string, { readonly message: string; readonly untilMs: number }>();
   readonly #expansions: LayerExpansions;
@@ -81,7 +100,7 @@ export class Images {
     this.#engine = engine;
     this.#cleaner = cleaner;
     this.#clock = clock;
-    this.#expansions = new LayerExpansions(engine, clock, source?.sendToRegistry);
+    this.#expansions = new LayerExpansions(engine, clock);
   }
 
   /** Resolves with the image's ID. @throws `imageFailed`, which is recoverable, or `noRoomForImage` */
@@ -139,9 +158,10 @@ export class Images {
     const mutable = tag === "latest" && !request.libpod;
     const known = (await this.find(request))?.Id;
     if (known !== undefined && !request.forcePull && !mutable) return known;
+    const hasFallback = known !== undefined && !request.forcePull;
     const key = JSON.stringify([name, request.tenant]);
     const failedAhead = this.#failedAhead.get(key);
-    if (known !== undefined && !request.forcePull && failedAhead && this.#clock.monotonicMs() < failedAhead.untilMs) {
+    if (hasFallback && failedAhead && this.#clock.monotonicMs() < failedAhead.untilMs) {
       request.notify(`${failedAhead.message}. The image that the node has is used`);
       return known;
     }
@@ -149,12 +169,13 @@ export class Images {
     if (known === undefined && present?.replace("sha256:", "").startsWith(image.replace("sha256:", "")))
       throw foreignImage(image);
     try {
-      await this.#pullOnce(await withStoredLogin(request), name, tag, present);
+      const pull = this.#findOrBeginPull(await withStoredLogin(request), name, tag, present);
+      await waitForPull(pull, request, hasFallback);
     } catch (error) {
       if (mutable && request.allocationId === RELEASE && !request.signal?.aborted)
         this.#noteFailureAhead(key, errorMessage(error));
       // A locally built image is in no registry, so use the local copy unless `force_pull` is set.
-      if (known === undefined || request.forcePull) throw error;
+      if (!hasFallback) throw error;
       request.notify(`${errorMessage(error)}. The image that the node has is used`);
       return known;
     }
@@ -175,42 +196,67 @@ export class Images {
     return (await inspectImage(this.#engine, image, libpod && "/libpod"))?.Id;
   }
 
-  async #pullOnce(request: ImageRequest, name: string, tag: string, known: string | undefined): Promise<void> {
-    const { credentials, libpod } = request;
+  #findOrBeginPull(request: ImageRequest, name: string, tag: string, known: string | undefined): SharedPull {
     // The key has the password too, so that a wrong one of another team cannot fail this pull.
-    const key = JSON.stringify([name, tag, credentials, libpod, request.tenant]);
-    let pull = this.#pulls.get(key);
-    if (pull === undefined) {
-      const acquire = (full?: AbortSignal): Promise<void> => this.#acquire(request, name, tag, known, full);
-      const findExpansion = libpod ? undefined : (ended: AbortSignal) => this.#expansions.largestOf(request, ended);
-      const isForRelease = request.allocationId === RELEASE;
-      const transfer = { image: request.image, isPull: true, isForRelease, findExpansion };
-      pull = (this.space?.guard(transfer, acquire) ?? acquire()).finally(() => this.#pulls.delete(key));
-      this.#pulls.set(key, pull);
-    }
-    request.notify("Downloading image");
-    await Promise.race([pull, aborted(request.signal, request.image)]);
+    const key = JSON.stringify([name, tag, request.credentials, request.libpod, request.tenant]);
+    const running = this.#pulls.get(key);
+    // The connection of a skipped pull can stay dead for minutes after the registry has recovered.
+    const isObsolete = running?.wasSkipped && running.waiting.size === 0 && running.watch.isStalled;
+    if (running && !isObsolete) return running;
+    running?.cancel.abort(new Error("a new pull has replaced it"));
+    const pull = this.#beginPull(request, name, tag, known, () => {
+      if (this.#pulls.get(key) === pull) this.#pulls.delete(key);
+    });
+    this.#pulls.set(key, pull);
+    return pull;
   }
 
-  /** `full` aborts when the disk is about to be full. */
-  async #acquire(
-    request: ImageRequest,
-    name: string,
-    tag: string,
-    known: string | undefined,
-    full?: AbortSignal,
-  ): Promise<void> {
+  #beginPull(first: ImageRequest, name: string, tag: string, known: string | undefined, onEnd: () => void): SharedPull {
+    const [cancel, waiting] = [new AbortController(), new Set<ImageRequest>()];
+    const request = { ...first, notify: (message: string) => waiting.forEach(({ notify }) => notify(message)) };
+    const watch = new PullWatch(this.#clock, () => this.#probe(target));
+    const target: Target = {
+      request,
+      name,
+      tag,
+      watch,
+      send: this.source && watch.observe(this.source.sendToRegistry),
+    };
+    const acquire = (full?: AbortSignal): Promise<void> =>
+      this.#acquire(target, known, full ? AbortSignal.any([cancel.signal, full]) : cancel.signal);
+    const findExpansion = request.libpod
+      ? undefined
+      : (ended: AbortSignal) => this.#expansions.largestOf({ ...request, send: target.send }, ended);
+    const transfer = {
+      image: request.image,
+      isPull: true,
+      isForRelease: first.allocationId === RELEASE,
+      findExpansion,
+    };
+    return { done: (this.space?.guard(transfer, acquire) ?? acquire()).finally(onEnd), watch, cancel, waiting };
+  }
+
+  async #probe({ request: { credentials }, name, tag, send }: Target): Promise<void> {
+    const settings = { credentials, skipsVerification: false, timeoutMs: PROBE_TIMEOUT_MS };
+    const repository = new Repository({ engine: this.#engine, send, name, tag, ...settings });
+    await repository.connect();
+    await repository.digestOf(tag);
+  }
+
+  /** `cancelled` aborts when the disk is about to be full, or when another pull replaces this one. */
+  async #acquire(target: Target, known: string | undefined, cancelled: AbortSignal): Promise<void> {
+    const { request, name, tag, send } = target;
     const { image, tenant, isPrivate = false, libpod, timeoutMs } = request;
     let credentials: RegistryCredentials | undefined;
     const pull = async (onRefusal?: () => void): Promise<string[]> => {
-      credentials = await this.#pull(request, name, tag, full, onRefusal);
+      credentials = await this.#pull(target, cancelled, onRefusal);
       await this.#recordPull(request, known);
       return [];
     };
     if (tenant === undefined || (isIngress(tenant) && !isPrivate)) return void (await pull());
     const wanted = { tenant, isPrivate, source: repositoryOf(name), references: [image], timeoutMs };
     const skipsVerification = libpod?.["tlsVerify"] === "false";
-    const pulled = { engine: this.#engine, send: this.source?.sendToRegistry, name, tag, skipsVerification, timeoutMs };
+    const pulled = { engine: this.#engine, send, name, tag, skipsVerification, timeoutMs };
     await this.access
       .acquire({ ...wanted, isByDigest: image.includes("@"), api: libpod && "/libpod" }, pull, (...all) =>
         proofByRegistry({ ...pulled, credentials })(...all),
@@ -232,13 +278,11 @@ export class Images {
 
   /** Resolves with the credentials that the registry has accepted. */
   async #pull(
-    request: ImageRequest,
-    name: string,
-    tag: string,
-    full: AbortSignal | undefined,
+    target: Target,
+    cancelled: AbortSignal,
     onRefusal?: () => void,
   ): Promise<RegistryCredentials | undefined> {
-    const { image, credentials, softFail, timeoutMs, activityTimeoutMs = Infinity } = request;
+    const { image, credentials, softFail, timeoutMs, activityTimeoutMs = Infinity } = target.request;
     // The pull has its own signal: other tasks may be waiting for it when the first one is killed.
     const stop = new AbortController();
     const giveUp = (reason: string): void => stop.abort(new Error(reason));
@@ -251,6 +295,7 @@ export class Images {
     const seen = { layer: false, failure: false };
     const onActivity = (line: PullProgress): void => {
       lastActivityMs = this.#clock.monotonicMs();
+      target.watch.noteLine(line);
       seen.layer ||= isAboutLayer(line);
       seen.failure = progressFailure(line) !== undefined;
     };
@@ -262,14 +307,14 @@ export class Images {
       },
       BACKGROUND,
     );
-    const signal = full ? AbortSignal.any([stop.signal, full]) : stop.signal;
-    const target = { request, name, tag, signal, onActivity };
+    const signal = AbortSignal.any([stop.signal, cancelled]);
+    const download = { ...target, signal, onActivity };
     try {
-      return await this.#download(target, credentials).then(
+      return await this.#download(download, credentials).then(
         () => credentials,
         async (error: unknown) => {
           if (!softFail || !credentials || signal.aborted) throw error;
-          await this.#download(target, undefined);
+          await this.#download(download, undefined);
           return undefined;
         },
       );
@@ -280,6 +325,7 @@ export class Images {
     } finally {
       totalTimer.clear();
       activityTimer.clear();
+      target.watch.noteEnd();
     }
   }
 
@@ -307,6 +353,25 @@ export class Images {
       reportAtMs = this.#clock.monotonicMs() + REPORT_INTERVAL_MS;
       request.notify(`Docker image pull progress: ${describeLayers(layers)}`);
     }
+  }
+}
+
+/** With `hasFallback`, this throws when the pull stalls. The pull goes on, so that the next start has its image. */
+async function waitForPull(pull: SharedPull, request: ImageRequest, hasFallback: boolean): Promise<void> {
+  const ended = new AbortController();
+  const throwIfStalled = async (): Promise<void> => {
+    await pull.watch.untilStalled(ended.signal);
+    if (ended.signal.aborted) return;
+    pull.wasSkipped = true;
+    throw new Error(`The pull of \`${request.image}\` has made no progress for ${STALL_MS / 1000}s`);
+  };
+  request.notify("Downloading image");
+  pull.waiting.add(request);
+  try {
+    await Promise.race([pull.done, aborted(request.signal, request.image), ...(hasFallback ? [throwIfStalled()] : [])]);
+  } finally {
+    pull.waiting.delete(request);
+    ended.abort();
   }
 }
 

@@ -22,7 +22,7 @@ const READS_AT_ONCE = 4;
 const ASSUMPTION = "The agent assumes the worst layer, because it cannot read the image in its registry";
 const PROXY_ADVICE = "give the agent the engine's HTTPS_PROXY, with its login";
 
-interface Pull extends Pick<PulledImage, "credentials" | "timeoutMs"> {
+interface Pull extends Pick<PulledImage, "credentials" | "timeoutMs" | "send"> {
   readonly image: string;
   /** The engine's pull is repeated without the credentials if it fails. */
   readonly softFail: boolean;
@@ -46,7 +46,6 @@ export class LayerExpansions {
   constructor(
     private readonly engine: Engine,
     private readonly clock: Clock,
-    private readonly send: PulledImage["send"],
   ) {}
 
   /**
@@ -77,8 +76,8 @@ export class LayerExpansions {
   }
 
   /** The layers that the engine may unpack. It unpacks none of an image that it has. */
-  async #list({ image, credentials, timeoutMs }: Pull): Promise<Listing> {
-    const { engine, send } = this;
+  async #list({ image, credentials, timeoutMs, send }: Pull): Promise<Listing> {
+    const { engine } = this;
     const { name, tag } = parseReference(image);
     const repository = new Repository({ engine, send, name, tag, credentials, timeoutMs, skipsVerification: false });
     try {
