@@ -7,7 +7,7 @@ export { constraintHolds, describeConstraint, resolveTarget } from "./nodes/cons
 export { admittedChildren, isWaiting, waitingChildren } from "./reconciliation/launch-queue.js";
 export { keptVersions } from "./reconciliation/kept-versions.js";
 export { countsAsHealthy } from "./reconciliation/deployments.js";
-export { hasSameImages } from "./placement/image-nodes.js";
+export { hasSameImages, imageOutcomesOf, imagesOf } from "./placement/image-nodes.js";
 export { isStillAwaited, unmetDependencies } from "./reconciliation/dependencies.js";
 export { mustRunAlone, stopsOnClient, survivesDisconnect, wasStoppedOnClient } from "./reconciliation/disconnection.js";
 export { matchesRegex } from "./nodes/patterns.js";

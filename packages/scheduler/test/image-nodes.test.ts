@@ -112,3 +112,73 @@ test("an image that no node has is tried on each node once, and then again", () 
   expect(nodesOf(tried.slice(0, -1))).toEqual(cluster.nodeIDs.toSorted());
   expect(tried.at(-1).ClientStatus).toBe("pending");
 });
+
+/** Only the first node has the image. It is the emptiest, so bin packing prefers every other one. */
+function withoutServingCopy(group = {}, count = 1) {
+  const cluster = new Cluster();
+  const [first, second] = cluster.nodeIDs;
+  const pinnedTo = (RTarget: string) => [{ LTarget: "${node.unique.id}", Operand: "=", RTarget }];
+  for (const id of cluster.nodeIDs.slice(1))
+    cluster.settle(cluster.register(makeJob({ id, count: 1, cpu: 1000, group: { Constraints: pinnedTo(id) } })));
+  const [copy] = cluster.release("app:1", 1, first);
+  cluster.reportStart(copy);
+  const update = (fields: object, count: number) => {
+    const task = { Config: { command: "/bin/true", image: "app:1" } };
+    cluster.job = makeJob({ count, group: { ReschedulePolicy, Update: { MaxParallel: 0 }, ...fields }, task });
+    cluster.settle(cluster.register(cluster.job));
+  };
+  update({}, 0);
+  cluster.report(copy, "complete");
+  update(typeof group === "function" ? group(second) : group, count);
+  return { cluster, first, second, update, nodes: () => nodesOf(cluster.liveAllocs(cluster.job)) };
+}
+
+test("the first copy of a group goes to a node that has run the image, and the others are placed as usual", () => {
+  const { first, nodes } = withoutServingCopy({}, 3);
+  expect(nodes().filter((id) => id === first)).toHaveLength(1);
+  expect(new Set(nodes()).size).toBe(3);
+});
+
+test("so does the replacement after `alloc stop`, but not that of a copy which has failed there", () => {
+  const { cluster, first, nodes } = withoutServingCopy();
+  const [stopped] = cluster.liveAllocs(cluster.job);
+  cluster.reportStart(stopped);
+  cluster.apply("allocDesiredTransition", { allocs: { [stopped.ID]: { Migrate: true } }, evaluations: [] });
+  const [replacement] = cluster.reschedule();
+  expect([replacement.PreviousAllocation, replacement.NodeID]).toEqual([stopped.ID, first]);
+  cluster.reportStart(replacement, new Error("the program has crashed"));
+  cluster.reschedule();
+  expect(nodes()).toEqual([expect.not.stringMatching(first)]);
+});
+
+test.each(["fails", "is lost", "serves on"])(
+  "that node is preferred only if no copy serves: one elsewhere %s",
+  (fate) => {
+    const { cluster, first, second, update, nodes } = withoutServingCopy((RTarget: string) => ({
+      Affinities: [{ LTarget: "${node.unique.id}", Operand: "=", RTarget, Weight: 100 }],
+    }));
+    expect(nodes()).toEqual([second]);
+    const [copy] = cluster.liveAllocs(cluster.job);
+    cluster.reportStart(copy);
+    update({}, 1);
+    if (fate === "serves on") {
+      update({}, 2);
+      return expect(nodes()).not.toContain(first);
+    }
+    if (fate === "fails") cluster.reportStart(copy, new Error("the program has crashed"));
+    else cluster.apply("nodeStatusUpdate", { nodeID: second, status: "down", nowMs: cluster.nowMs, evaluations: [] });
+    expect(nodesOf(cluster.reschedule())).toEqual([first]);
+  },
+);
+
+test.each(
+  Object.entries({
+    constraint: (RTarget: string) => ({ Constraints: [{ LTarget: "${node.unique.id}", Operand: "=", RTarget }] }),
+    spread: (Value: string) => ({
+      Spreads: [{ Attribute: "${node.unique.id}", Weight: 100, SpreadTarget: [{ Value, Percent: 100 }] }],
+    }),
+  }),
+)("a %s comes before the image", (_, group) => {
+  const { second, nodes } = withoutServingCopy(group);
+  expect(nodes()).toEqual([second]);
+});

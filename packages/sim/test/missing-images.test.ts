@@ -76,7 +76,7 @@ test("a rollback finds that node after the old allocations have been collected",
     expect(await site.until(() => !site.view.get("allocations", allocationId), 60_000)).toBe(true);
     const failures = keepOldImageOn(team, nodeName);
     expect(await command.run({ rollbackTo: undefined }, () => undefined)).toBe(0);
-    expect([workers(team), failures.length]).toEqual([[`1 on ${nodeName}`], 1]);
+    expect([workers(team), failures.length]).toEqual([[`1 on ${nodeName}`], 0]);
   }));
 
 test("a crashing version does not return while that node takes no work, and the revert moves there later", () =>

@@ -1,11 +1,21 @@
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { createServer, type Server } from "node:http";
+import {
+  chmodSync,
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { gunzipSync } from "node:zlib";
 
 import { Engine } from "../../../packages/drivers/src/engine/engine.js";
@@ -38,6 +48,17 @@ runtime = "runc"
 /** Stands in for NVIDIA's runtime, which is runc with a hook. */
 const NVIDIA_RUNTIME = "--add-runtime=nvidia=runc";
 
+const BODY_PARTS = 100;
+
+interface RegistryFaults {
+  /** The requests that get no response. */
+  readonly hangsAt?: RegExp;
+  /** Before each response. */
+  readonly delayMs?: number;
+  /** How long the download of a layer takes. */
+  readonly layerMs?: number;
+}
+
 /** Container engines and a private registry, on sockets and files of their own. */
 export class Engines {
   readonly credentials = { username: "anna", password: "se:cret" };
@@ -45,6 +66,8 @@ export class Engines {
   readonly #processes: ChildProcess[] = [];
   #registry: Server | undefined;
   #image = "";
+  #published: { manifest: Buffer; blobs: ReadonlyMap<string, Buffer> } | undefined;
+  registryFaults: RegistryFaults = {};
 
   /** The image's name, with the registry's address. It holds BusyBox. */
   get image(): string {
@@ -69,6 +92,11 @@ export class Engines {
     this.#run("dockerd", [`--host=${this.endpoint("docker")}`, ...own, ...network, NVIDIA_RUNTIME], registries);
     for (const name of ["docker", "podman"] as const)
       await until(() => new Engine(this.endpoint(name)).version(), `an answer of ${name}`);
+  }
+
+  /** Gives every tag a new image, with a new layer that has this text in `/version`. */
+  publish(version: string): void {
+    this.#published = this.#makeImage(version);
   }
 
   /** Makes Docker hang, or continue. Its containers are not affected. */
@@ -104,11 +132,15 @@ export class Engines {
 
   /** Answers pulls of one image as the distribution specification has it (opencontainers/distribution-spec 1.1), to who proves himself. */
   async #startRegistry(): Promise<number> {
-    const { manifest, blobs } = this.#makeImage();
+    const first = this.#makeImage();
     const { username, password } = this.credentials;
     const expected = `Basic ${Buffer.from(`${username}:${password}`).toString("base64")}`;
     const type = "application/vnd.docker.distribution.manifest.v2+json";
-    this.#registry = createServer((request, response) => {
+    const respond = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
+      const { manifest, blobs } = this.#published ?? first;
+      const { hangsAt, delayMs, layerMs } = this.registryFaults;
+      if (hangsAt?.test(request.url ?? "")) return;
+      if (delayMs) await sleep(delayMs);
       const [, kind = "", reference = ""] = /^\/v2\/team\/app\/(manifests|blobs)\/(.+)$/.exec(request.url ?? "") ?? [];
       const content = kind === "manifests" ? manifest : blobs.get(reference);
       if (request.headers.authorization !== expected)
@@ -117,19 +149,29 @@ export class Engines {
       if (content === undefined) return void response.writeHead(404).end("{}");
       const headers = { "Content-Length": content.length, "Docker-Content-Digest": digest(content) };
       response.writeHead(200, { ...headers, "Content-Type": kind === "manifests" ? type : "application/octet-stream" });
-      response.end(request.method === "HEAD" ? undefined : content);
-    });
+      if (request.method === "HEAD") return void response.end();
+      if (!layerMs || content !== [...blobs.values()].at(-1)) return void response.end(content);
+      const partBytes = Math.ceil(content.length / BODY_PARTS);
+      for (let at = 0; at < content.length; at += partBytes) {
+        await sleep(layerMs / BODY_PARTS);
+        response.write(content.subarray(at, at + partBytes));
+      }
+      response.end();
+    };
+    this.#registry = createServer((request, response) => void respond(request, response));
     await new Promise<void>((resolve) => this.#registry?.listen(0, "127.0.0.1", resolve));
     return (this.#registry.address() as AddressInfo).port;
   }
 
-  #makeImage(): { manifest: Buffer; blobs: ReadonlyMap<string, Buffer> } {
-    const root = join(this.#directory, "image");
+  #makeImage(version?: string): { manifest: Buffer; blobs: ReadonlyMap<string, Buffer> } {
+    const root = mkdtempSync(join(this.#directory, "image-"));
+    chmodSync(root, 0o755);
     for (const name of ["bin", "tmp"]) mkdirSync(join(root, name), { recursive: true });
     const busybox = join(root, "bin/busybox");
     copyFileSync(BUSYBOX ?? "", busybox);
     for (const program of execFileSync(busybox, ["--list"], { encoding: "utf8" }).trim().split("\n"))
       if (program !== "busybox") symlinkSync("busybox", join(root, "bin", program));
+    if (version !== undefined) writeFileSync(join(root, "version"), version);
     const layer = execFileSync("tar", ["-C", root, "-cz", "."], { maxBuffer: 64 * 2 ** 20 });
     const rootfs = { type: "layers", diff_ids: [digest(gunzipSync(layer))] };
     const architecture = process.arch === "x64" ? "amd64" : process.arch;

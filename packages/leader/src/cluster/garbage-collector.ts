@@ -34,6 +34,7 @@ import {
   isGarbageNode,
   jobThresholds,
 } from "./garbage.js";
+import { changedImageRecords } from "./image-records.js";
 
 const HOUR_MS = 3600e3;
 /** Nomad's defaults, except for stopped jobs. */
@@ -145,9 +146,9 @@ export class GarbageCollector implements Reconciler {
     // A second pass finds the parents of the jobs that were just deleted.
     if (deletedJobs.size > 0) await sweep("jobs", isGarbageJob, removeJobs, rememberJobs);
     const removeAllocations = (garbage: Allocation[], decidedAt: number): Promise<unknown> => {
-      const byJob = Map.groupBy(garbage, jobKeyOf);
-      const rows = [...byJob].flatMap(([key, ofJob]) => (history?.needsRowsOf(key) ? [] : ofJob));
-      return propose("evalDelete", { evalIDs: [], allocIDs: idsOf(rows), decidedAt });
+      const rows = [...Map.groupBy(garbage, jobKeyOf)].flatMap(([key, own]) => (history?.needsRowsOf(key) ? [] : own));
+      const imageRecords = changedImageRecords(state, rows);
+      return propose("evalDelete", { evalIDs: [], allocIDs: idsOf(rows), decidedAt, imageRecords });
     };
     await sweep("allocations", isGarbageAllocation, removeAllocations, async (rows) => {
       await history?.keepRuns(rows.map(jobKeyOf), silentNodes);

@@ -3,6 +3,7 @@ import { jobKey, presentNamesIn, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   findGroup,
+  type ImageRecord,
   type Job,
   lacksImage,
   type Task,
@@ -21,7 +22,10 @@ type Outcomes = ReadonlyMap<string, ReadonlyMap<string, boolean>>;
 /** Cached, because all allocations of a version share its tasks. */
 const imagesByTask = new WeakMap<Task, string>();
 
-/** Compose fixes an image by its digests, because the tag can move. Undefined for a task without an image. */
+/**
+ * Compose fixes an image by its digests, because the tag can move. Undefined for a task without an image. An
+ * `ImageRecord` stores these keys.
+ */
 function imageOf(task: Task): string | undefined {
   const { image, image_digests: digests } = task.Config ?? {};
   if (typeof image !== "string") return undefined;
@@ -29,12 +33,16 @@ function imageOf(task: Task): string | undefined {
   return imagesByTask.get(task);
 }
 
-const imagesOf = (group: TaskGroup | undefined): string[] => (group?.Tasks ?? []).flatMap((one) => imageOf(one) ?? []);
+export const imagesOf = (group: TaskGroup | undefined): string[] =>
+  (group?.Tasks ?? []).flatMap((one) => imageOf(one) ?? []);
 
 export const hasSameImages = (alloc: Allocation, group: TaskGroup | undefined): boolean =>
   imagesOf(findGroup(alloc.Job, alloc.TaskGroup)).join() === imagesOf(group).join();
 
-/** What the allocations of one job show about images. Its groups share it, and each part is computed on first use. */
+/**
+ * What the allocations of one job show about images, including the collected ones. Its groups share it, and each part
+ * is computed on first use.
+ */
 export class ImageHistory {
   readonly #view: ReadView;
   readonly #key: string;
@@ -59,7 +67,14 @@ export class ImageHistory {
   }
 
   get outcomes(): Outcomes {
-    return (this.#outcomes ??= lastOutcomes(this.#all));
+    return (this.#outcomes ??= lastOutcomes(this.#view.get("imageRecords", this.#key), this.#all));
+  }
+
+  /** The IDs of the nodes that have run all images of the group. */
+  nodesWithImagesOf(group: TaskGroup): string[] {
+    const images = imagesOf(group);
+    const hasAll = (outcomes: ReadonlyMap<string, boolean>): boolean => images.every((image) => outcomes.get(image));
+    return [...this.outcomes].flatMap(([nodeID, outcomes]) => (hasAll(outcomes) ? nodeID : []));
   }
 
   /** Includes those that have ended, and those from before a rename. */
@@ -82,7 +97,7 @@ export class ImageHistory {
  * image or refuse a login, and then only the nodes that have run the image can run it again.
  *
  * A list of images in each node's row was rejected, because every pull would write to the log. So this is a preference:
- * a node may have removed the image since, and the collector deletes the allocations.
+ * a node may have removed the image since.
  */
 export class ImageNodes {
   readonly #having = new Set<string>();
@@ -94,7 +109,7 @@ export class ImageNodes {
     const images = imagesOf(group);
     if (images.length === 0) return;
     if (!job.Stable) this.#countVacancies(job, group, history.copiesOf(job, group));
-    // Only a failure or a return makes one node better than another.
+    // Only a failure or a return makes a node better than one that suits the job more.
     if (this.#vacancies.size === 0 && !history.hasFailure) return;
     for (const [nodeID, outcomes] of history.outcomes) {
       if (images.some((image) => outcomes.get(image) === false)) this.#lacking.add(nodeID);
@@ -144,16 +159,21 @@ export class ImageNodes {
   }
 }
 
-function lastOutcomes(allocs: readonly Allocation[]): Outcomes {
-  const byNode = new Map<string, Map<string, boolean>>();
-  for (const alloc of allocs.filter(({ TaskStates }) => TaskStates).sort((a, b) => a.CreateIndex - b.CreateIndex)) {
-    const outcomes = byNode.get(alloc.NodeID) ?? new Map<string, boolean>();
-    byNode.set(alloc.NodeID, outcomes);
-    for (const task of findGroup(alloc.Job, alloc.TaskGroup)?.Tasks ?? []) {
-      const [image, state] = [imageOf(task), alloc.TaskStates?.[task.Name]];
-      if (image !== undefined && state && (state.StartedAt || lacksImage(state)))
-        outcomes.set(image, Boolean(state.StartedAt));
-    }
+/** For each image that the allocation has tried to get, whether it has got it. */
+export function* imageOutcomesOf(alloc: Allocation): Generator<[image: string, hasImage: boolean]> {
+  for (const task of findGroup(alloc.Job, alloc.TaskGroup)?.Tasks ?? []) {
+    const image = imageOf(task);
+    const state = image === undefined ? undefined : alloc.TaskStates?.[task.Name];
+    if (image !== undefined && state && (state.StartedAt || lacksImage(state))) yield [image, Boolean(state.StartedAt)];
   }
+}
+
+function lastOutcomes(record: ImageRecord | undefined, allocs: readonly Allocation[]): Outcomes {
+  const byNode = new Map<string, Map<string, boolean>>();
+  const note = (nodeID: string, image: string, hasImage: boolean): void =>
+    void byNode.set(nodeID, (byNode.get(nodeID) ?? new Map<string, boolean>()).set(image, hasImage));
+  for (const [image, nodeIDs] of Object.entries(record?.NodeIDs ?? {})) for (const id of nodeIDs) note(id, image, true);
+  for (const alloc of allocs.filter(({ TaskStates }) => TaskStates).sort((a, b) => a.CreateIndex - b.CreateIndex))
+    for (const [image, hasImage] of imageOutcomesOf(alloc)) note(alloc.NodeID, image, hasImage);
   return byNode;
 }

@@ -5,17 +5,20 @@ import {
   type AllocMetric,
   groupCSIUses,
   groupVolumeUses,
+  isUnresponsiveNode,
   type Job,
+  JobType,
   type Node,
   type TaskGroup,
 } from "@steppe/structs";
+import { isKnownToServe } from "../availability.js";
 import type { CSIObstacle } from "../nodes/csi.js";
 import type { GroupFeasibility } from "../nodes/feasibility.js";
 import type { NodeSet } from "../nodes/node-set.js";
 import { type Demand, type Grant, groupDemand } from "../nodes/resources.js";
 import type { UsageMap } from "../nodes/usage.js";
 import type { VolumeContention, VolumeUsage } from "../nodes/volumes.js";
-import { IMAGE_WEIGHT, type ImageHistory, ImageNodes } from "./image-nodes.js";
+import { IMAGE_WEIGHT, type ImageHistory, ImageNodes, imagesOf } from "./image-nodes.js";
 import type { JobPlacements, PropertyCounter } from "./job-placements.js";
 import { LowDiskRule } from "./low-disk.js";
 import { countRejection, newMetric, type Rejection, type ScoredNode, topScores } from "./metrics.js";
@@ -119,6 +122,7 @@ export class GroupPlacer {
   readonly #active: Int32Array;
   #activeCount: number;
   #cursor: number;
+  #hasChosen = false;
   readonly #rejections = new Map<number, Rejection>();
   /** The reasons of rejections that the stop of an allocation on any node can end. */
   readonly #csiContentions = new Set<string>();
@@ -145,7 +149,13 @@ export class GroupPlacer {
   }
 
   /** Returns the best of a few feasible nodes, or a metric that says why there is none. */
-  *choose({ penalized, preferred, index, peers }: PlacementRequest): Generator<void, Choice | AllocMetric> {
+  *choose(request: PlacementRequest): Generator<void, Choice | AllocMetric> {
+    const outcome = yield* this.#choose(request);
+    this.#hasChosen ||= "node" in outcome;
+    return outcome;
+  }
+
+  *#choose({ penalized, preferred, index, peers }: PlacementRequest): Generator<void, Choice | AllocMetric> {
     const { nodeSet, job } = this.#scope;
     if (preferred && nodeSet.positions.has(preferred.ID)) {
       const outcome = this.chooseOn(preferred, index, false);
@@ -157,12 +167,39 @@ export class GroupPlacer {
     const neighbors = peers && { placements: peers, spread: new SpreadScorer(job, this.#group, peers) };
     const score = ({ node, grant }: Candidate) => this.#score(node, grant, penalized.has(node.ID), neighbors);
     if (this.images.hasPreference) {
-      const choice = yield* this.#chooseAmong((metric) => this.#withImages(index, metric), WIDE_CANDIDATES, score);
+      const withImages = (metric: AllocMetric) => this.#among(this.images.preferred(), index, metric);
+      const choice = yield* this.#chooseAmong(withImages, WIDE_CANDIDATES, score);
       if (choice) this.images.fillVacancy(choice.node.ID);
       if (choice) return choice;
     }
     const choice = yield* this.#chooseAmong((metric) => this.#inRotation(index, metric), this.#limit, score);
-    return choice ?? (yield* this.#preempt(index)) ?? this.#failure();
+    if (!choice) return (yield* this.#preempt(index)) ?? this.#failure();
+    return this.#endsOutage() ? yield* this.#withImagesInsteadOf(choice, index, score) : choice;
+  }
+
+  /** Whether the next placement is the first of a service that needs images, and of which no copy will serve. */
+  #endsOutage(): boolean {
+    const { view, job, usage, imageHistory } = this.#scope;
+    if (this.#hasChosen || job.Type !== JobType.service || imagesOf(this.#group).length === 0) return false;
+    return !imageHistory.copiesOf(job, this.#group).some((alloc) => !usage.stops(alloc) && isKnownToServe(view, alloc));
+  }
+
+  /**
+   * A node that has run the images needs no registry, which may be down. Nothing shows yet that it is, and the copy
+   * will stay, so this preference outweighs only the score for the fit.
+   */
+  *#withImagesInsteadOf(
+    usual: Choice,
+    index: number,
+    scoreOf: (candidate: Candidate) => ScoredNode,
+  ): Generator<void, Choice> {
+    const nodeIDs = this.#scope.imageHistory.nodesWithImagesOf(this.#group);
+    if (nodeIDs.includes(usual.node.ID)) return usual;
+    const usualScore = scoreOf(usual);
+    const suits = (one: Candidate | undefined): boolean =>
+      !one || (!isUnresponsiveNode(one.node) && suitsAsWell(scoreOf(one), usualScore));
+    const suitable = (metric: AllocMetric) => this.#among(nodeIDs, index, metric).filter(suits);
+    return (yield* this.#chooseAmong(suitable, this.#limit, scoreOf)) ?? usual;
   }
 
   /** The best of the first `limit` candidates. */
@@ -213,14 +250,14 @@ export class GroupPlacer {
     }
   }
 
-  /** The nodes that are preferred because they have the group's images. */
-  *#withImages(index: number, metric: AllocMetric): Candidates {
+  /** Those of the given nodes on which the allocation fits. */
+  *#among(nodeIDs: Iterable<string>, index: number, metric: AllocMetric): Generator<Candidate | undefined> {
     const { nodes, positions } = this.#scope.nodeSet;
-    for (const nodeID of this.images.preferred()) {
+    for (const nodeID of nodeIDs) {
       const node = nodes[positions.get(nodeID) ?? -1];
       const verdict = node && this.checkNode(node, index);
       if (!node || !verdict || "kind" in verdict) continue;
-      metric.NodesEvaluated++;
+      if (++metric.NodesEvaluated % NODES_PER_SLICE === 0) yield undefined;
       yield { node, grant: verdict.grant };
     }
   }
@@ -396,6 +433,14 @@ export class GroupPlacer {
     return metric;
   }
 }
+
+/** Compares all scores but that for the fit. A spread is served by any node whose value still lacks copies. */
+const suitsAsWell = (one: ScoredNode, other: ScoredNode): boolean =>
+  one.penalty >= other.penalty &&
+  one.antiAffinity >= other.antiAffinity &&
+  one.affinity >= other.affinity &&
+  (one.devices ?? 0) >= (other.devices ?? 0) &&
+  (one.spread ?? 0) >= Math.min(other.spread ?? 0, 0);
 
 function candidateLimit(job: Job, nodeCount: number, wide: boolean): number {
   if (wide) return WIDE_CANDIDATES;

@@ -1,4 +1,4 @@
-import { APPROVED_VERSIONS_LOG_VERSION, JOB_HISTORY_LOG_VERSION } from "@steppe/structs";
+import { APPROVED_VERSIONS_LOG_VERSION, IMAGE_RECORDS_LOG_VERSION, JOB_HISTORY_LOG_VERSION } from "@steppe/structs";
 import type { Template } from "../collections/encoded-texts.js";
 import { errors } from "../errors.js";
 import type { StagedSnapshot } from "../persistence/replacement.js";
@@ -36,6 +36,8 @@ export const restoreStageRows = command<RestoreStageRowsPayload, { index: number
     if (templates) return { name: "packed allocations", since: PACKED_ALLOCATIONS_LOG_VERSION };
     if (table === "approvedVersions")
       return { name: "a snapshot with the approved versions of jobs", since: APPROVED_VERSIONS_LOG_VERSION };
+    if (table === "imageRecords")
+      return { name: "a snapshot with the nodes that have run images", since: IMAGE_RECORDS_LOG_VERSION };
     return JOB_HISTORY_TABLES.includes(table)
       ? { name: "a snapshot with the history of jobs", since: JOB_HISTORY_LOG_VERSION }
       : undefined;

@@ -1,6 +1,6 @@
-import { parseImageReference, type StoredImage, storedImagesOf } from "@steppe/structs";
+import { type ImageRecord, parseImageReference, type StoredImage, storedImagesOf } from "@steppe/structs";
 
-import { hasSameGroups, type Job, jobKey } from "./rows.js";
+import { hasSameGroups, type Job, jobKey, jobKeyOf } from "./rows.js";
 import { table } from "./table-spec.js";
 
 export const imageKey = (image: Pick<StoredImage, "Namespace" | "Digest">): string =>
@@ -16,4 +16,11 @@ export const byImage = { value: imageKeysOf, isUnchanged: hasSameGroups, addedLa
 
 export const imageTables = {
   images: table("images", (row: StoredImage) => imageKey(row), {}, { addedLater: true }),
+  /** A row is deleted with its job. */
+  imageRecords: table(
+    "imageRecords",
+    (row: ImageRecord) => jobKeyOf(row),
+    {},
+    { setsRowIndexes: false, addedLater: true },
+  ),
 } as const;

@@ -27,6 +27,16 @@ export interface StoredImage {
   ModifyIndex: number;
 }
 
+export const IMAGE_RECORDS_LOG_VERSION = 9;
+
+/** What the collected allocations of a service have shown: the nodes that have run its images. No API returns it. */
+export interface ImageRecord {
+  readonly Namespace: string;
+  readonly JobID: string;
+  /** By the scheduler's key for a task's image. The node that has run it last comes first. */
+  readonly NodeIDs: Readonly<Record<string, readonly string[]>>;
+}
+
 export const ImagePushSchema = struct("ImagePush", {
   Name: str(),
   /** The image's configuration in base64. */

@@ -228,6 +228,7 @@ const TABLES_BY_JOB = [
   "runMarks",
   "collectedEvents",
   "approvedVersions",
+  "imageRecords",
   "jobs",
 ] as const;
 
