@@ -295,7 +295,7 @@ export class Images {
     const seen = { layer: false, failure: false };
     const onActivity = (line: PullProgress): void => {
       lastActivityMs = this.#clock.monotonicMs();
-      target.watch.noteLine(line);
+      if (target.watch.noteLine(line)) for (const { watch } of this.#pulls.values()) watch.noteOtherPull();
       seen.layer ||= isAboutLayer(line);
       seen.failure = progressFailure(line) !== undefined;
     };

@@ -39,12 +39,23 @@ export class PullWatch {
     return this.#silentMs >= STALL_MS;
   }
 
-  /** The containerd image store repeats its lines while nothing arrives, and Docker counts down to a retry. */
-  noteLine(line: PullProgress): void {
+  /**
+   * Returns whether the line shows progress. The containerd image store repeats its lines while nothing arrives, and
+   * Docker counts down to a retry.
+   */
+  noteLine(line: PullProgress): boolean {
     const last = this.#lines.get(line.id);
     const isRepeated = last?.status === line.status && last?.progressDetail?.current === line.progressDetail?.current;
     this.#lines.set(line.id, line);
-    if (!isRepeated && !line.status?.startsWith("Retrying")) this.#noteProgress();
+    const isProgress = !isRepeated && !line.status?.startsWith("Retrying");
+    if (isProgress) this.#noteProgress();
+    return isProgress;
+  }
+
+  /** Docker downloads three layers at a time, so a pull that waits for its turn advances with the others. */
+  noteOtherPull(): void {
+    const statuses = [...this.#lines.values()].map(({ status }) => status);
+    if (statuses.includes("Waiting") && !statuses.includes("Downloading")) this.#noteProgress();
   }
 
   /** Call it when the engine has ended its report. */

@@ -133,6 +133,17 @@ test.each(
   expect(await until(() => outcome.id)).toBe(NEWER.Id);
 });
 
+test("it waits while its layers are queued behind another pull that advances", async () => {
+  const node = await nodeWith(IMAGE);
+  const outcome = await node.start(1);
+  await node.pass(1, () => [layer("Waiting")]);
+  await node.start(2, { image: "r.example/other", forcePull: true });
+  await node.pass(20, (second) => [layer("Downloading", second, "c")]);
+  expect(outcome.id).toBeUndefined();
+  await node.pass(7);
+  expect(await until(() => outcome.id)).toBe(IMAGE.Id);
+});
+
 test("it waits for a silent engine while a slow registry responds to the agent", async () => {
   const node = await nodeWith(IMAGE, 3000);
   const outcome = await node.start(1);
