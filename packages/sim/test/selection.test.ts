@@ -1,7 +1,7 @@
 import { expect, test } from "@jest/globals";
 
 import { Killed } from "../src/releases/command.js";
-import { CHANGES, FIRST_FILE } from "../src/releases/project-file.js";
+import { CHANGES, FIRST_FILE, withBug } from "../src/releases/project-file.js";
 import { withTeam } from "./release-team.js";
 
 test.each([
@@ -67,4 +67,22 @@ test.each([0, 3000])("nor if the release begins %d ms after db's agent has left 
     const serving = site.processes.filter((each) => each.group === "web" && each.isServing);
     expect(serving.map(({ env }) => env.RELEASE)).toContain("2");
   }),
+);
+
+test.each([0, 1000, 2500, 7000])(
+  "a release of db does not wait for a new service that crashes: after %d ms",
+  (delayMs) =>
+    withTeam(async ({ site, command }) => {
+      const broken = withBug(FIRST_FILE, "web", "crash");
+      expect(await command.run({ ...broken, only: ["db"] }, () => undefined)).toBe(0);
+      expect(await command.run(broken, () => undefined)).toBe(1);
+      await site.sleep(delayMs);
+      const services = broken.services.map((each) => (each.role === "db" ? { ...each, setting: 1 } : each));
+      let isRegistered = false;
+      const running = command.run(
+        { services, only: ["db"] },
+        ({ kind }) => void (isRegistered ||= kind === "register"),
+      );
+      expect([await site.until(() => isRegistered, 3000), await running]).toEqual([true, 0]);
+    }),
 );

@@ -157,10 +157,11 @@ export const awaitOtherChanges: Stage = (situation) => {
   const deployment = running && deploymentOf(main, running);
   if (!running || !deployment || !deploymentActive(deployment)) return undefined;
   const stable = main.versions.find(({ Stable }) => Stable);
+  const unjudged = unjudgedGroups(situation);
   const isUndecided = (name: string): boolean =>
     !isSameGroup(findGroup(running, name), findGroup(stable, name)) &&
     !hasPassed(main, running, name) &&
-    !isStranded(main, name);
+    !unjudged.includes(name);
   const name = wanted.unnamed?.find(isUndecided);
   if (name === undefined || situation.lastedMs("other change", true) > NODE_VERDICT_MS) return undefined;
   const text = `Waiting up to ${NODE_VERDICT_MS / 1000} s for the unfinished change of ${name}`;
