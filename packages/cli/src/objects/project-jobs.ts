@@ -13,7 +13,7 @@ const PROJECT_META: typeof structs.PROJECT_META = "compose_project";
 const PREFIX_LENGTH = 56;
 
 /** The variable with a project's key, its node, and the lock that one run at a time holds. */
-export const statePath = (project: string): string => `nomad/jobs/${project}/~compose`;
+export const statePath: typeof structs.projectStatePath = (project) => `nomad/jobs/${project}/~compose`;
 
 export const projectOf = (job: Pick<ProjectJobRow, "Meta">): string | undefined => job.Meta?.[PROJECT_META];
 

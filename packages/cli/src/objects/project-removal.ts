@@ -3,7 +3,7 @@ import { jobValuesPrefix } from "@steppe/structs";
 
 import type { Invocation } from "../invocation.js";
 import { byId, type NamespacedId } from "../request.js";
-import { type ProjectJobRow, statePath } from "./project-jobs.js";
+import { jobsNear, type ProjectJobRow, statePath } from "./project-jobs.js";
 import { undefinedIfDenied } from "./resolve.js";
 
 /** The end of the paths that the translation makes. Somebody else's variable is never deleted. */
@@ -62,6 +62,15 @@ export async function stopRuns({ api }: Invocation, project: string, jobs: reado
   for (const job of jobs) if (job.ID !== project && isLiveRun(job)) await api.request("deregisterJob", byId(job));
 }
 
+/**
+ * Cancels the waiting runs of a project that has no main job. False if another job has that name, or if the servers
+ * know no such project or are too old to record the stop.
+ */
+export async function recordStop({ api }: Invocation, { ID, Namespace }: NamespacedId): Promise<boolean> {
+  if ((await jobsNear(api, ID)).some((job) => job.ID === ID && job.Namespace === Namespace)) return false;
+  return Boolean((await api.request("deregisterJob", byId({ ID, Namespace }))).EvalID);
+}
+
 /** What `job stop PROJECT` does after it has stopped or purged the job of that name, if there is one. */
 export async function stopRestOfProject(
   invocation: Invocation,
@@ -70,6 +79,7 @@ export async function stopRestOfProject(
 ): Promise<void> {
   const { api, flags } = invocation;
   const purges = flags.switch("purge");
+  if (!jobs.some(({ ID }) => ID === project.ID)) await recordStop(invocation, project);
   if (purges) await deleteValues(invocation, project);
   // A batch job that has finished is the record that it need not run again, so only a purge removes it.
   for (const job of jobs.filter(({ ID, Status }) => ID !== project.ID && (purges || Status !== "dead"))) {

@@ -7,6 +7,7 @@ import {
   jobKey,
   jobKeyOf,
   type ReadView,
+  variableKey,
   versionKey,
 } from "@steppe/state";
 import {
@@ -17,6 +18,7 @@ import {
   deploymentActive,
   disconnectPolicy,
   evalTerminal,
+  EvalTrigger,
   imageWaitRecordOf,
   type Evaluation,
   findGroup,
@@ -28,6 +30,7 @@ import {
   KEPT_DISK_DAYS,
   type Node,
   NodeStatus,
+  projectStatePath,
   runsOnEveryNode,
   serverTerminal,
 } from "@steppe/structs";
@@ -123,7 +126,8 @@ export function isGarbageEvaluation(view: ReadView, evaluation: Evaluation, run:
     olderThan(run, evaluation.ModifyTime, keptMs) &&
     view.byIndex("allocations", "byEval", evaluation.ID).length === 0 &&
     !recordsCurrentDiskWait(view, evaluation) &&
-    !recordsCurrentImageWait(view, evaluation)
+    !recordsCurrentImageWait(view, evaluation) &&
+    !recordsLastProjectStop(view, evaluation)
   );
 }
 
@@ -131,6 +135,15 @@ function recordsCurrentImageWait(view: ReadView, { ID, AwaitedImages, Namespace,
   const key = jobKey(Namespace, JobID);
   const job = AwaitedImages ? view.get("jobs", key) : undefined;
   return job !== undefined && imageWaitRecordOf(job, view.byIndex("evaluations", "byJob", key))?.ID === ID;
+}
+
+/** A `compose up` that has started before the stop learns of it from this evaluation, however long the run waits. */
+function recordsLastProjectStop(view: ReadView, evaluation: Evaluation): boolean {
+  const { Namespace, JobID, CreateIndex } = evaluation;
+  const isStop = ({ TriggeredBy }: Evaluation): boolean => TriggeredBy === EvalTrigger.jobDeregister;
+  if (!isStop(evaluation) || !view.get("variables", variableKey(Namespace, projectStatePath(JobID)))) return false;
+  const all = view.byIndex("evaluations", "byJob", jobKeyOf(evaluation));
+  return !all.some((other) => isStop(other) && other.CreateIndex > CreateIndex);
 }
 
 function recordsCurrentDiskWait(view: ReadView, { ID, AwaitedDisks, Namespace, JobID }: Evaluation): boolean {

@@ -67,23 +67,31 @@ export interface ReleasedProject {
   readonly services: readonly ReleasedService[];
 }
 
-/**
- * `changes`: the command stops or replaces services. With `all`, Docker Compose would change only those of the files.
- * @throws if the namespace has no such project
- */
-export async function findReleased(
-  invocation: Invocation,
-  { changes }: { changes?: "some" | "all" } = {},
-): Promise<ReleasedProject> {
+interface Purpose {
+  /** The command stops or replaces services. With `all`, Docker Compose would change only those of the files. */
+  readonly changes?: "some" | "all";
+}
+
+/** @throws if the namespace has no such project */
+export async function findReleased(invocation: Invocation, purpose: Purpose = {}): Promise<ReleasedProject> {
+  const project = await readProject(invocation, purpose);
+  if (project.rows.length === 0) throw noProject(invocation, project.name);
+  return project;
+}
+
+export const noProject = ({ api }: Invocation, name: string): Error =>
+  errors.invalid({
+    reason: `the namespace "${api.namespace}" has no project "${name}": run \`steppe compose up\`, or add -namespace`,
+  });
+
+/** Like `findReleased`, but the project may have no job. */
+export async function readProject(invocation: Invocation, { changes }: Purpose): Promise<ReleasedProject> {
   const { api } = invocation;
   const { name, options } = identify(invocation, changes === "all");
   api.namespace ??= "default";
   if (api.namespace === "*") throw errors.invalid({ reason: "a project is in one namespace: name it with -namespace" });
   const rows = (await jobsNear(api, name)).filter((row) => projectOf(row) === name);
-  if (rows.length === 0)
-    throw errors.invalid({
-      reason: `the namespace "${api.namespace}" has no project "${name}": run \`steppe compose up\`, or add -namespace`,
-    });
+  if (rows.length === 0) return { name, rows, services: [] };
   const released = rows.filter((row) => isReleasedJob(row, name));
   const jobs = await Promise.all(released.map(({ ID }) => api.request("getJob", { id: ID })));
   const project = { name, rows, services: jobs.flatMap(servicesOf) };

@@ -5,6 +5,8 @@ import { dependencyDepths } from "@steppe/structs/outcomes";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
+import { recordStop } from "../../objects/project-removal.js";
+import { undefinedIfDenied } from "../../objects/resolve.js";
 import { byId } from "../../request.js";
 import { commandFor, EXIT } from "../../waiting/verdict.js";
 import { connectTerminal } from "../allocations/allocation-exec.js";
@@ -17,6 +19,8 @@ import { runJob } from "./commands.js";
 import {
   copyNumber,
   findReleased,
+  noProject,
+  readProject,
   type ReleasedProject,
   type ReleasedService,
   requireFiles,
@@ -40,7 +44,12 @@ export function up(invocation: Invocation): Promise<number> {
 }
 
 export async function down(invocation: Invocation): Promise<number> {
-  return stopJob(invocation.with([(await findReleased(invocation, { changes: "all" })).name]));
+  const { name, rows } = await readProject(invocation, { changes: "all" });
+  if (rows.length > 0) return stopJob(invocation.with([name]));
+  const project = { ID: name, Namespace: invocation.api.namespace ?? "default" };
+  if (!(await recordStop(invocation, project).catch(undefinedIfDenied))) throw noProject(invocation, name);
+  invocation.note(`The project "${name}" has no job. A run that has started before this command does not start it`);
+  return EXIT.done;
 }
 
 export async function logs(invocation: Invocation): Promise<number> {

@@ -5,35 +5,42 @@ import { EvalTrigger } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
-import { jobsNear, type ProjectJobRow } from "../../objects/project-jobs.js";
+import { jobsNear, type ProjectJobRow, statePath } from "../../objects/project-jobs.js";
+import { undefinedIfDenied } from "../../objects/resolve.js";
 
 interface Rows {
   readonly jobs: readonly ProjectJobRow[];
-  /** Those of the main job. They outlast its purge, and are the only trace of a repeated stop. */
+  /** Those of the main job. The servers keep that of the last stop for as long as the project has its variable. */
   readonly evaluations: readonly RowOf<"listJobEvaluations">[];
+  /** The `CreateIndex` of that variable, which a purge can delete. */
+  readonly stateIndex: number | undefined;
 }
 
 async function readRows({ api }: Invocation, project: string): Promise<Rows> {
   const evaluations = await api.request("listJobEvaluations", { id: project });
-  return { evaluations, jobs: await jobsNear(api, project) };
+  // The request for the lock explains a denial.
+  const state = await api.find("getVariable", { path: statePath(project) }).catch(undefinedIfDenied);
+  return { evaluations, stateIndex: state?.CreateIndex, jobs: await jobsNear(api, project) };
 }
 
 export class StopWatch {
-  /** The jobs that ran at the start. `system gc` deletes evaluations at once, and a schedule has none. */
+  /** The jobs that ran at the start. Servers of 0.3.0 collect a stop's evaluation, and make none for a schedule. */
   readonly #live: readonly ProjectJobRow[];
   readonly #startIndex: number;
+  readonly #stateIndex: number | undefined;
   readonly #ignored = new Set<string>();
 
   private constructor(
     private readonly invocation: Invocation,
     private readonly project: string,
-    { jobs, evaluations }: Rows,
+    { jobs, evaluations, stateIndex }: Rows,
   ) {
     const own = jobs.filter((job) => isReleasedJob(job, project));
     const main = own.filter(({ ID }) => ID === project);
     // Beside a main job, the stop of a schedule is only a pause.
     this.#live = (main.length > 0 ? main : own).filter(({ Stop, Status }) => !Stop && Status !== "dead");
     this.#startIndex = evaluations.reduce((index, { CreateIndex }) => Math.max(index, CreateIndex), 0);
+    this.#stateIndex = stateIndex;
   }
 
   /** Call this before anything that takes time: a build, a pull, the wait for the lock. */
@@ -51,14 +58,15 @@ export class StopWatch {
    * observation and its write: a later stop then changes the index that the registration enforces.
    */
   async findStop(): Promise<Error | undefined> {
-    const { jobs, evaluations } = await readRows(this.invocation, this.project);
+    const { jobs, evaluations, stateIndex } = await readRows(this.invocation, this.project);
     const ended = this.#live.filter(
       ({ ID, CreateIndex }) => !jobs.some((job) => job.ID === ID && job.CreateIndex === CreateIndex && !job.Stop),
     );
     const hasNewStop = evaluations.some(
       ({ TriggeredBy, CreateIndex }) => TriggeredBy === EvalTrigger.jobDeregister && CreateIndex > this.#startIndex,
     );
-    const id = [...(hasNewStop ? [this.project] : []), ...ended.map(({ ID }) => ID)].find(
+    const isPurged = this.#stateIndex !== undefined && stateIndex !== this.#stateIndex;
+    const id = [...(hasNewStop || isPurged ? [this.project] : []), ...ended.map(({ ID }) => ID)].find(
       (each) => !this.#ignored.has(each),
     );
     if (id === undefined) return undefined;

@@ -1,12 +1,13 @@
 import { missingFeatures } from "@steppe/scheduler";
 import { EventLoopSlices, nowNs } from "@steppe/shared";
-import { jobKey, rememberedRuns } from "@steppe/state";
+import { jobKey, rememberedRuns, variableKey } from "@steppe/state";
 import {
   awaitsReschedule,
   canonicalizeJobInSteps,
   clientTerminal,
   decodeInput,
   decodeInputInSteps,
+  EvalStatus,
   EvalTrigger,
   type Evaluation,
   driverFieldWarnings,
@@ -17,11 +18,14 @@ import {
   isPeriodic,
   type Job,
   JobEvaluateRequestSchema,
+  JOB_DEFAULT_PRIORITY,
   jobListStub,
+  JobType,
   JobValidateRequestSchema,
   type JobValidateResponse,
   needsEvaluation,
   PROJECT_META,
+  projectStatePath,
 } from "@steppe/structs";
 
 import type { ServerContext } from "@steppe/server-context";
@@ -117,6 +121,10 @@ export const jobHandlers = {
       const { index } = await context.propose("jobDeregister", payload);
       return { data: { ...nothing, ...writeMeta(index) }, index };
     }
+    if (!job && context.state.get("variables", variableKey(namespace, projectStatePath(params.id)))) {
+      const { id, index } = await recordProjectStop(context, namespace, params.id);
+      return { data: { ...nothing, EvalID: id, EvalCreateIndex: index, ...writeMeta(index) }, index };
+    }
     // Stopping a job that does not exist succeeds and changes nothing.
     if (!job) return { data: { ...nothing, ...writeMeta(0) }, index: 0 };
     const globalStop = globalStopOf(context, request, job);
@@ -188,6 +196,18 @@ async function repeatProjectStop(
   // An entry before this one may have started the project.
   const isUnchanged = context.state.get("jobs", jobKey(job.Namespace, job.ID))?.JobModifyIndex === JobModifyIndex;
   return isUnchanged ? { id: evaluation.ID, index } : undefined;
+}
+
+/** A Compose project without a main job has nothing to schedule. The evaluation cancels a run that would register one. */
+async function recordProjectStop(
+  context: ServerContext,
+  Namespace: string,
+  ID: string,
+): Promise<{ id: string; index: number }> {
+  const job = { Namespace, ID, Priority: JOB_DEFAULT_PRIORITY, Type: JobType.service };
+  const evaluation = jobEvaluation(context, job, EvalTrigger.jobDeregister, { Status: EvalStatus.complete });
+  const { index } = await context.propose("evalUpsert", { evaluations: [evaluation] });
+  return { id: evaluation.ID, index };
 }
 
 function evaluableJob({ state }: ServerContext, { params, namespace }: ParsedRequest<"id">): Job {
