@@ -10,13 +10,20 @@ const OUTAGE_CODES = ["unreachable", "timedOut", "silent", "silentDuringWrite", 
 /**
  * Repeats a read through a restart of the server or an election. A command that follows work in the cluster needs this,
  * because the work goes on meanwhile, and a script takes the command's failure for that of the work.
+ * A request that `signal` has aborted fails like one in an outage, so the signal's reason is thrown instead.
  */
-export async function readThroughOutage<T>(invocation: Invocation, read: () => Promise<T>): Promise<T> {
+export async function readThroughOutage<T>(
+  invocation: Invocation,
+  read: () => Promise<T>,
+  signal?: AbortSignal,
+): Promise<T> {
   let deadlineMs: number | undefined;
   for (;;) {
+    signal?.throwIfAborted();
     try {
       return await read();
     } catch (error) {
+      signal?.throwIfAborted();
       if (!isOutage(error)) throw error;
       if (deadlineMs === undefined) invocation.note(`Retrying for ${OUTAGE_MAX_MS / 1000} s: ${errorMessage(error)}`);
       deadlineMs ??= systemClock.monotonicMs() + OUTAGE_MAX_MS;

@@ -14,7 +14,7 @@ export interface RequestOptions {
   readonly timeoutMs?: number;
   /** Names are in lower case. */
   readonly headers?: Readonly<Record<string, string>>;
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** A request to an endpoint: its path parameters by name, its JSON body, and options. */

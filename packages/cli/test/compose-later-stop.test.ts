@@ -1,5 +1,5 @@
 // A `compose down` that comes after the start of a `compose up` wins, also before the first step of that run.
-import { mkdtempSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import type { RequestListener } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -18,6 +18,10 @@ class Project {
     .jobs.get("shop")!
     .versions.map((job) => ({ ...job, Status: "running", CreateIndex: 99 }));
   evaluations: object[] = [];
+  service = web("web", 3);
+  /** The request that gets no response, and the one that finds the lock taken. */
+  hangs: string | undefined;
+  conflicts: string | undefined;
 
   stop(): this {
     const [job] = this.versions;
@@ -50,11 +54,13 @@ async function run(
   during = "lock-acquire",
 ) {
   const file = join(mkdtempSync(join(tmpdir(), "shop-")), "compose.yaml");
-  writeFileSync(file, `name: shop\nservices:\n  ${web("web", 3)}`);
+  writeFileSync(file, `name: shop\nservices:\n  ${project.service}`);
   let registers = false;
   const agent: RequestListener = ({ method, url = "" }, response) => {
     const path = url.replace(/\?.*/, "");
     if (url.includes(during)) meanwhile(project);
+    if (project.hangs && url.includes(project.hangs)) return;
+    if (project.conflicts && url.includes(project.conflicts)) return void response.writeHead(409).end("{}");
     registers ||= method === "PUT" && path === "/v1/jobs";
     if (registers) return void response.writeHead(400).end("the test ends here");
     const [job] = project.versions;
@@ -64,6 +70,7 @@ async function run(
       [`/v1/job/${id}`]: job,
       [`/v1/job/${id}/versions`]: { Versions: project.versions },
       "/v1/job/shop/evaluations": project.evaluations,
+      "/v1/images": { AcceptsPushes: true, Architectures: ["amd64"] },
       "/v1/images/pull": { Nodes: [] },
       "/v1/job/shop/plan": { Warnings: "", FailedTGAllocs: null, Annotations: null },
     };
@@ -101,6 +108,29 @@ test.each<[string, Project, (project: Project) => unknown]>([
 
 test("a release registers nothing after a stop during its pull", async () => {
   expect(await run(UP, new Project(), (project) => project.stop(), "/v1/images/pull")).toEqual(OVERTAKEN);
+});
+
+test.each([
+  ["a pull", "hangs", "/v1/images/pull"],
+  ["the wait for another run", "conflicts", "lock-acquire"],
+])("a stop ends %s", async (_, field, request) => {
+  const project = Object.assign(new Project(), { [field]: request });
+  const { err, ...rest } = await run(UP, project, () => project.stop(), request);
+  expect({ err, ...rest }).toEqual(OVERTAKEN);
+  expect(err).not.toContain("Retrying");
+});
+
+test("a stop ends a build, also if Docker ignores SIGTERM", async () => {
+  const directory = mkdtempSync(join(tmpdir(), "programs-"));
+  const pidFile = join(directory, "pid");
+  const docker = `#!/bin/sh\ntrap "" TERM\necho $$ > ${pidFile}\nexec sleep 100\n`;
+  writeFileSync(join(directory, "docker"), docker, { mode: 0o755 });
+  const project = Object.assign(new Project(), { service: "web: { build: { dockerfile_inline: FROM scratch } }" });
+  const { PATH } = process.env;
+  process.env["PATH"] = `${directory}:${PATH}`;
+  const outcome = run(UP, project, () => existsSync(pidFile) && project.stop(), "/evaluations");
+  expect(await outcome.finally(() => (process.env["PATH"] = PATH))).toEqual(OVERTAKEN);
+  expect(() => process.kill(Number(readFileSync(pidFile, "utf8")), 0)).toThrow("ESRCH");
 });
 
 test("a release registers nothing after the stop of a project that has only a schedule", async () => {

@@ -13,16 +13,17 @@ import { runDocker, saveImage } from "../images/docker.js";
 import { checkedName, pushImage, readImageList, requireArchitecture } from "../images/push.js";
 import type { Project } from "./project.js";
 
-/**
- * Sets `project.built`. A plan builds too, because only the image shows whether the code has changed. With `only`, it
- * builds just the image of that service.
- */
-export async function buildImages(
-  project: Project,
-  { pushes, only }: { pushes: boolean; only?: string },
-): Promise<void> {
+interface BuildOptions {
+  readonly pushes: boolean;
+  /** The one service whose image is built. */
+  readonly only?: string;
+  readonly signal?: AbortSignal;
+}
+
+/** Sets `project.built`. A plan builds too, because only the image shows whether the code has changed. */
+export async function buildImages(project: Project, options: BuildOptions): Promise<void> {
   const { invocation } = project;
-  const builds = await chooseBuilds(project, only);
+  const builds = await chooseBuilds(project, options.only);
   if (builds.length === 0) return;
   const { Architectures } = await readImageList(invocation);
   const planned = builds.map((build) => ({
@@ -38,7 +39,7 @@ export async function buildImages(
   for (const group of groups.values()) {
     const { build: first, platform } = must(group[0], "a group is not empty");
     const args = [...group.map(({ build }) => `--tag=${build.image}`), ...first.args];
-    const Digest = await buildOne(invocation, { ...first, args }, platform, pushes);
+    const Digest = await buildOne(invocation, { ...first, args }, platform, options);
     for (const { build, Name } of group)
       built.set(build.service, { reference: imageReference({ Name, Digest }), platform });
   }
@@ -85,22 +86,27 @@ function platformOf({ service, platforms }: Build, architectures: readonly strin
 }
 
 /** Resolves with the image's digest. */
-async function buildOne(invocation: Invocation, build: Build, platform: string, pushes: boolean): Promise<string> {
+async function buildOne(
+  invocation: Invocation,
+  build: Build,
+  platform: string,
+  { pushes, signal }: BuildOptions,
+): Promise<string> {
   const { service, image: name } = build;
   // Another build on the same Docker may move the usual name to its own image at any time.
   const own = `steppe-build:${randomUUID()}`;
   const pulls = invocation.flags.switch("pull") ? ["--pull"] : [];
   invocation.note(`    ${nowText()}: ${service}: building ${name} for ${platform}`);
   const args = ["build", `--platform=${platform}`, `--tag=${own}`, ...pulls, ...build.args];
-  await runDocker(`build ${service}`, args, build);
+  await runDocker(`build ${service}`, args, { ...build, signal });
   const untag = (): Promise<void> =>
     runDocker(`remove the tag ${own}`, ["rmi", "--no-prune", own], { output: "ignore" });
   // Docker has printed why a tag stays, and that is no reason to fail a release.
-  const file = await saveImage(own).finally(() => untag().catch(() => undefined));
+  const file = await saveImage(own, signal).finally(() => untag().catch(() => undefined));
   try {
     const image = await readArchive(file, name);
     requireArchitecture(name, image, [architectureOf(platform)]);
-    const summary = pushes && (await pushImage(invocation, checkedName(name), image));
+    const summary = pushes && (await pushImage(invocation, checkedName(name), image, signal));
     if (summary) invocation.note(`    ${nowText()}: ${service}: ${summary}`);
     return image.digest;
   } finally {

@@ -44,7 +44,7 @@ export async function runJob(invocation: Invocation, selection?: Selection): Pro
   // The lock is a variable below the job's path, which a foreign job must not get.
   const reason = foreignJobReason(project.translate(), await jobsNear(invocation.api, project.name));
   if (reason !== undefined) throw errors.invalid({ reason });
-  await buildImages(project, { pushes: true });
+  await stops.during((signal) => buildImages(project, { pushes: true, signal }));
   return runRelease(invocation, project.name, (run) => new Release(project, run).perform(), stops);
 }
 

@@ -41,8 +41,8 @@ interface Use {
   readonly isSchedule: boolean;
   /** What the job has now, possibly under another name. */
   readonly before: KnownImage | undefined;
-  /** Aborts when another image of the release has failed. */
-  readonly signal: AbortSignal;
+  /** Aborts when another image of the release has failed, or the project is stopped. */
+  readonly signal: AbortSignal | undefined;
 }
 
 /**
@@ -50,7 +50,10 @@ interface Use {
  * needs. A service that is unchanged keeps what it has, so it needs neither its node nor the registry.
  * @throws if a node cannot get an image
  */
-export async function chooseImages(project: Project, { pulls }: { pulls: boolean }): Promise<void> {
+export async function chooseImages(
+  project: Project,
+  { pulls, signal }: { pulls: boolean; signal?: AbortSignal },
+): Promise<void> {
   const { invocation } = project;
   const first = project.translate();
   const ids = [first.name, ...[...first.oneShots, ...first.schedules].map(({ job }) => job.ID)];
@@ -68,7 +71,7 @@ export async function chooseImages(project: Project, { pulls }: { pulls: boolean
   project.images = images;
   if (pulls) {
     const failed = new AbortController();
-    const uses = await usesOf(project, registered, failed.signal);
+    const uses = await usesOf(project, registered, signal ? AbortSignal.any([failed.signal, signal]) : failed.signal);
     // The services of one image take turns, so that they agree on it.
     const settled = [...Map.groupBy(uses, ({ name }) => name).values()].map((own) => settle(invocation, own, images));
     // The nodes go on loading an image for as long as this command asks for it.
@@ -87,12 +90,14 @@ export async function pullChosenImages(
   invocation: Invocation,
   job: ProjectJob["job"],
   current: Job | undefined,
+  signal?: AbortSignal,
 ): Promise<void> {
   const present = knownImagesOf(current ? [current] : []);
   for (const group of groupsOf(job))
     for (const [task, { name, digests }] of knownImagesOf([{ TaskGroups: [group] }])) {
       if (digests.join() === present.get(task)?.digests.join()) continue;
-      const nodes = await askNodes(invocation, { task, name, policy: "missing", jobID: job.ID, group }, digests);
+      const use = { task, name, policy: "missing", jobID: job.ID, group, signal } as const;
+      const nodes = await askNodes(invocation, use, digests);
       const failures = nodes?.filter(({ Status }) => Status === "failed") ?? [];
       const mayMove = job.Type !== "batch" && !group.EphemeralDisk?.Sticky && nodes?.some(({ Image }) => Image);
       if (failures[0] && !mayMove) throw refusal({ task }, failures[0], "");
@@ -263,12 +268,11 @@ async function askNodes(
   const Constraints = (group.Constraints ?? []).filter(({ RTarget }) => RTarget !== NO_NODE);
   const pull = { Image: name, Digests: [...digests], Policy: policy, Attempt: randomUUID() };
   const body = { ...pull, JobID: jobID, TaskGroup: group.Name, Constraints };
+  const send = () => invocation.api.request("pullImage", { body, signal });
   for (let isShown = false; ; isShown = true) {
-    const response = await readThroughOutage(invocation, () => invocation.api.request("pullImage", { body })).catch(
-      (error: unknown) => {
-        if (!(error instanceof StatusError) || error.statusCode !== 404) throw error;
-      },
-    );
+    const response = await readThroughOutage(invocation, send, signal).catch((error: unknown) => {
+      if (!(error instanceof StatusError) || error.statusCode !== 404) throw error;
+    });
     signal?.throwIfAborted();
     if (!response) return undefined;
     const failure = response.Nodes.find(({ Status }) => Status === "failed");

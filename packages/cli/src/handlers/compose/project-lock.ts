@@ -12,6 +12,7 @@ import { statePath } from "../../objects/project-jobs.js";
 import { isOutage } from "../../outage.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
 import { withPolicyHint } from "./project.js";
+import type { StopWatch } from "./stop-watch.js";
 
 /** After a run was killed, the next one waits this long. */
 const TTL = "15s";
@@ -92,9 +93,10 @@ export class ProjectLock {
 export async function withProjectLock<T>(
   invocation: Invocation,
   project: string,
+  stops: StopWatch,
   work: (lock: ProjectLock) => Promise<T>,
 ): Promise<T> {
-  const lock = await acquire(invocation, project);
+  const lock = await stops.during((signal) => acquire(invocation, project, signal));
   const { held } = lock;
   const stopped = new AbortController();
   const renewals = keepUntilStopped(invocation, held, stopped.signal);
@@ -117,7 +119,7 @@ export async function withProjectLock<T>(
   }
 }
 
-function acquire(invocation: Invocation, project: string): Promise<ProjectLock> {
+function acquire(invocation: Invocation, project: string, signal: AbortSignal): Promise<ProjectLock> {
   const { api } = invocation;
   const path = statePath(project);
   // With an ID of its own, the request can be repeated.
@@ -125,6 +127,7 @@ function acquire(invocation: Invocation, project: string): Promise<ProjectLock> 
   const request = { path, query: { "lock-acquire": "" }, body: { Lock: lock } };
   let isAnnounced = false;
   return wait(invocation, async () => {
+    signal.throwIfAborted();
     try {
       const variable = await api.request("putVariable", request);
       const held = { path, namespace: api.namespace, lock };

@@ -33,7 +33,7 @@ export class Release {
     // The run before may have ended only now.
     await readThroughOutage(invocation, () => project.read());
     const observer = await readThroughOutage(invocation, () => Observer.begin(project));
-    await chooseImages(project, { pulls: true });
+    await run.stops.during((signal) => chooseImages(project, { pulls: true, signal }));
     const code = await new Steps(invocation, run, {
       look: async () => {
         const wanted = (this.#wanted ??= await this.#translateAgain(observer));

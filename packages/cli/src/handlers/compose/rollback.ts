@@ -128,7 +128,9 @@ async function returnToRelease(invocation: Invocation, project: string, run?: Ru
   if (plan.lines.length === 0) out.line("No service has to change. To go further back, name a release");
   if (run === undefined) return 0;
   const jobs = jobsOf(wanted.translation).map(({ job }) => job);
-  for (const job of jobs) await pullChosenImages(invocation, job, observed.jobs.get(job.ID)?.versions[0]);
+  await run.stops.during(async (signal) => {
+    for (const job of jobs) await pullChosenImages(invocation, job, observed.jobs.get(job.ID)?.versions[0], signal);
+  });
   const ids = jobs.map(({ ID }) => ID);
   const code = await new Steps(invocation, run, {
     look: async () => {

@@ -43,7 +43,7 @@ export async function runRelease(
   let run: Run | undefined;
   try {
     const stops = begun ?? (await readThroughOutage(invocation, () => StopWatch.begin(invocation, project)));
-    const code = await withProjectLock(invocation, project, async (lock) => {
+    const code = await withProjectLock(invocation, project, stops, async (lock) => {
       const locked = (run = { lock, stops });
       await readThroughOutage(invocation, () => endIfStopped(locked));
       return work(locked);

@@ -1,12 +1,15 @@
 // A stop takes no lock, so that no run can hold it up. A run looks for stops instead, and the later command wins.
 import type { RowOf } from "@steppe/api";
 import { isReleasedJob } from "@steppe/compose";
+import { pause, systemClock } from "@steppe/shared";
 import { EvalTrigger } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
 import { jobsNear, type ProjectJobRow, statePath } from "../../objects/project-jobs.js";
 import { undefinedIfDenied } from "../../objects/resolve.js";
+
+const POLL_MS = 2000;
 
 interface Rows {
   readonly jobs: readonly ProjectJobRow[];
@@ -51,6 +54,22 @@ export class StopWatch {
   /** For a job that the run removes itself. */
   ignore(id: string): void {
     this.#ignored.add(id);
+  }
+
+  /** For work that takes time. After a stop its signal aborts, with the error that ends the run as the reason. */
+  async during<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const watch = new AbortController();
+    void this.#abortAtStop(watch);
+    return work(watch.signal).finally(() => watch.abort());
+  }
+
+  async #abortAtStop(watch: AbortController): Promise<void> {
+    while (!watch.signal.aborted) {
+      await pause(systemClock, POLL_MS, watch.signal);
+      // A failed read decides nothing, because the run looks again before it writes.
+      const stop = !watch.signal.aborted && (await this.findStop().catch(() => undefined));
+      if (stop) watch.abort(stop);
+    }
   }
 
   /**

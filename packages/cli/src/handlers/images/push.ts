@@ -45,19 +45,24 @@ export function requireArchitecture(name: string, { architecture }: ArchivedImag
 }
 
 /** Sends what the servers lack, until a majority has the image. Resolves with a summary. */
-export function pushImage(invocation: Invocation, name: string, image: ArchivedImage): Promise<string> {
+export function pushImage(
+  invocation: Invocation,
+  name: string,
+  image: ArchivedImage,
+  signal?: AbortSignal,
+): Promise<string> {
   const layers = image.blobs.slice(1);
   const body = { Name: name, Config: image.config.toString("base64"), LayerBytes: layers.map(({ Bytes }) => Bytes) };
   return withProgressLine(async (show) => {
     const uploads = new Uploads(invocation, image, (text) => show(`${name}: ${text}`));
     // Each step can be repeated, and begins with what the servers have.
     const step = async (): Promise<boolean> => {
-      const { Missing, IsComplete } = await invocation.api.request("pushImage", { body });
-      if (Missing.length > 0) await uploads.send(Missing);
+      const { Missing, IsComplete } = await invocation.api.request("pushImage", { body, signal });
+      if (Missing.length > 0) await uploads.send(Missing, signal);
       show(`${name}: the servers copy it among themselves`);
       return IsComplete;
     };
-    while (!(await readThroughOutage(invocation, step)));
+    while (!(await readThroughOutage(invocation, step, signal)));
     const count = layers.filter(({ Digest }) => uploads.sent.has(Digest)).length;
     if (uploads.sent.size === 0) return "the cluster has this image";
     return `sent ${count} of ${layers.length} layers, ${sizeText(uploads.sentBytes)}`;
@@ -75,7 +80,7 @@ class Uploads {
     private readonly show: ShowProgress,
   ) {}
 
-  async send(digests: readonly string[]): Promise<void> {
+  async send(digests: readonly string[], cancelled: AbortSignal | undefined): Promise<void> {
     if (this.#rounds === ROUNDS_MAX)
       throw errors.invalid({
         reason: "the leader does not find the layers that were sent: run `steppe cluster health`",
@@ -87,8 +92,9 @@ class Uploads {
       this.show(`sending ${sizeText(Math.round((readBytes += bytes)))} of ${total}`);
     const slots = new Semaphore(PARALLEL_UPLOADS);
     const ended = new AbortController();
-    setMaxListeners(0, ended.signal);
-    const uploads = blobs.map((blob) => slots.run(() => this.#upload(blob, onRead, ended.signal), ended.signal));
+    const signal = cancelled ? AbortSignal.any([ended.signal, cancelled]) : ended.signal;
+    setMaxListeners(0, signal);
+    const uploads = blobs.map((blob) => slots.run(() => this.#upload(blob, onRead, signal), signal));
     // This also closes an upload to which the server has responded before its end.
     await Promise.all(uploads).finally(() => ended.abort());
     this.#rounds++;
