@@ -32,6 +32,8 @@ export interface Release {
   readonly group?: string | undefined;
   /** A port that a node refuses is a failure at once. */
   readonly checksPorts?: boolean | undefined;
+  /** The command has asked the servers to try a failed release again. */
+  readonly asksForRetry?: boolean;
   /** New allocations have been placed, and no deployment has judged them. */
   readonly needsTrial?: boolean;
 }
@@ -45,11 +47,20 @@ export const refusedPort = (name: NamespacedId, refusal: string): Verdict =>
     `A node has refused a port. The job stays registered, and may be tried again: see ${commandFor("why", name)}`,
   );
 
-/** A failed deployment updates no more copies. So while older ones run, replacing the failed ones cannot finish it. */
-export function retryAdvice(name: NamespacedId, version: number, all: readonly AllocationRow[]): string {
+/**
+ * A failed deployment updates no more copies. So while older ones run, replacing the failed ones cannot finish it.
+ * `canRetry`: a run of the same file makes another deployment.
+ */
+export function retryAdvice(
+  name: NamespacedId,
+  version: number,
+  all: readonly AllocationRow[],
+  canRetry: boolean,
+): string {
   const older = all.find((one) => one.JobVersion < version && !terminalStatus(one));
   if (older === undefined)
     return `Run a corrected job file, or try the same version again with ${commandFor("eval -force-reschedule", name)}`;
+  if (canRetry) return "Run a corrected job file, or the same file to try again";
   const revert = commandFor("revert", name, String(older.JobVersion));
   return `Run a corrected job file. To try the same file again, first return to the earlier version: ${revert}`;
 }
@@ -87,15 +98,17 @@ export function awaitCopies(invocation: Invocation, release: Release): Promise<V
       unready.find(clientTerminal) ??
       unready.find((one) => (hasFailed && one.CreateIndex < index) || (isOverdue && hasRunBadly(one)));
     const cause = hasFailed ? `Version ${job.Version} of job "${name.ID}" has failed` : `Job "${name.ID}" has failed`;
+    // Older servers ignore the request for a retry.
+    const canRetry = !job.Multiregion && !release.asksForRetry;
     if (broken) {
-      const next = retryAdvice(name, job.Version, hasFailed ? all : []);
+      const next = retryAdvice(name, job.Version, hasFailed ? all : [], canRetry);
       return failed(`${cause}: ${broken.Name}: ${failureReason(broken)}`, next, broken);
     }
     if (hasFailed && unready.length === 0)
       return failed(
         `${cause}: ${deployment.StatusDescription}, and ${lacking} of its allocations were not placed`,
         all.some((one) => one.JobVersion < job.Version && !terminalStatus(one))
-          ? retryAdvice(name, job.Version, all)
+          ? retryAdvice(name, job.Version, all, canRetry)
           : `Run a changed job file, or return to an earlier version of ${commandFor("history", name)}`,
       );
     const what = `${lacking} allocation(s) of job "${name.ID}"`;

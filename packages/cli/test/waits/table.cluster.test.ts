@@ -139,23 +139,39 @@ test("job restart leaves the other copies alone until the first is healthy, and 
   expect([code, err, site.processes().length]).toEqual([1, expect.stringContaining("3 of 3 allocation(s)"), 2]);
 });
 
-test("job run of a failed system job does not take copies that have only just started for a success", async () => {
+test.each([
+  ["job run", "Monitoring deployment"],
+  ["job eval -force-reschedule", "to keep running"],
+])(
+  "%s of a failed system job does not take copies that have only just started for a success",
+  async (command, says) => {
+    const site = newSite();
+    const line = `job run ${site.file({ type: "system" })}`;
+    site.set("crash");
+    expect((await run(site, line)).code).toBe(1);
+    site.clear("crash");
+    await until(async () => {
+      await site.register({ type: "system" });
+      return site.runs("1", "1");
+    }, "new copies");
+    const isHealthy = (one) => one.ClientStatus === "running" && one.TaskStates.t.Health === "healthy";
+    await site.advanceUntil(async () => (await site.allocations()).filter(isHealthy).length === 2);
+    const running = new Running(command === "job run" ? line : `${command} ${site.id}`);
+    await until(() => running.hasEnded || (running.written.out + running.written.err).includes(says));
+    site.set("crash");
+    for (const { pid } of site.processes()) process.kill(pid, "SIGTERM");
+    expect((await running.finish(site)).code).toBe(1);
+  },
+);
+
+test.each(["service", "system"])("the same file repeats the failed first release of a %s job", async (type) => {
   const site = newSite();
-  const line = `job run ${site.file({ type: "system" })}`;
+  const line = `job run ${site.file({ type })}`;
   site.set("crash");
   expect((await run(site, line)).code).toBe(1);
   site.clear("crash");
-  await until(async () => {
-    await site.register({ type: "system" });
-    return site.runs("1", "1");
-  }, "new copies");
-  const isHealthy = (one) => one.ClientStatus === "running" && one.TaskStates.t.Health === "healthy";
-  await site.advanceUntil(async () => (await site.allocations()).filter(isHealthy).length === 2);
-  const running = new Running(line);
-  await until(() => running.hasEnded || running.written.err.includes("to keep running"));
-  site.set("crash");
-  for (const { pid } of site.processes()) process.kill(pid, "SIGTERM");
-  expect((await running.finish(site)).code).toBe(1);
+  expect((await run(site, line)).code).toBe(0);
+  expect(await site.deployment()).toMatchObject({ JobVersion: 1, Status: "successful" });
 });
 
 test("job restart of a job without a running copy says how to start it", async () => {
@@ -216,11 +232,20 @@ test("the advice after a release that failed half-way leads to all copies of tha
   await site.deploy({ count: 2 });
   const line = `job run ${site.file({ count: 2, release: "2" })}`;
   site.set("crash");
-  const revert = `job revert ${site.id} 0`;
-  for (const _ of [1, 2])
-    expect(await run(site, line)).toMatchObject({ code: 1, out: expect.stringContaining(`\`steppe ${revert}\``) });
+  const plan = line.replace("run", "plan");
+  for (const _ of [1, 2, 3]) {
+    expect(await run(site, line)).toMatchObject({
+      code: 1,
+      out: expect.stringContaining("the same file to try again"),
+    });
+    expect(site.runs("1")).toBe(true);
+  }
   site.clear("crash");
-  for (const next of [revert, line]) expect((await run(site, next)).code).toBe(0);
+  expect(await run(site, plan)).toMatchObject({
+    code: 1,
+    out: expect.stringContaining("tries it again, as version 4"),
+  });
+  for (const next of [line, plan]) expect((await run(site, next)).code).toBe(0);
   expect(site.runs("2", "2")).toBe(true);
 });
 

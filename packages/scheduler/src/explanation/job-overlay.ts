@@ -1,19 +1,21 @@
 import { type IndexOf, jobKey, type RangeOptions, type ReadView, type RowOf, type TableName } from "@steppe/state";
-import type { Job } from "@steppe/structs";
+import type { Allocation, Job } from "@steppe/structs";
 
 /**
  * A view in which `get` returns a different version of one job, for dry runs of a registration. Scans and index lookups
- * still return the stored job.
+ * still return the stored job. `byIndex` returns the `allocations` that the registration would change.
  */
 export class JobOverlay implements ReadView {
   readonly #view: ReadView;
   readonly #job: Job;
   readonly #key: string;
+  readonly #allocations: ReadonlyMap<string, Allocation>;
 
-  constructor(view: ReadView, job: Job) {
+  constructor(view: ReadView, job: Job, allocations: readonly Allocation[] = []) {
     this.#view = view;
     this.#job = job;
     this.#key = jobKey(job.Namespace, job.ID);
+    this.#allocations = new Map(allocations.map((alloc) => [alloc.ID, alloc]));
   }
 
   get index(): number {
@@ -33,7 +35,9 @@ export class JobOverlay implements ReadView {
   }
 
   byIndex<T extends TableName>(table: T, index: IndexOf<T>, value: string): RowOf<T>[] {
-    return this.#view.byIndex(table, index, value);
+    const rows = this.#view.byIndex(table, index, value);
+    if (table !== "allocations" || this.#allocations.size === 0) return rows;
+    return (rows as Allocation[]).map((row) => this.#allocations.get(row.ID) ?? row) as RowOf<T>[];
   }
 
   scanIndex<T extends TableName>(table: T, index: IndexOf<T>, options?: RangeOptions): Iterable<RowOf<T>> {

@@ -15,6 +15,8 @@ export const JobRegisterRequestSchema = struct("JobRegisterRequest", {
   PolicyOverride: bool(),
   PreserveCounts: bool(),
   PreserveResources: bool(),
+  /** Not in Nomad: an unchanged job gets a new version if the deployment of its current one has failed. */
+  RetryFailed: omit(bool()),
   EvalPriority: uint(),
   Region: str(),
   Namespace: str(),
@@ -48,6 +50,8 @@ export const JobPlanRequestSchema = struct("JobPlanRequest", {
   PolicyOverride: bool(),
   PreserveCounts: bool(),
   PreserveResources: bool(),
+  /** Not in Nomad: plans a registration that has this field. */
+  RetryFailed: omit(bool()),
   Region: str(),
   Namespace: str(),
   SecretID: str(),

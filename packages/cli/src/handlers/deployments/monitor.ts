@@ -93,7 +93,7 @@ const isHeldBack = ({ AwaitedJobs, JobID }: Evaluation): boolean =>
 export async function monitorRelease(
   invocation: Invocation,
   id: string,
-  copies?: Pick<Release, "group" | "checksPorts">,
+  copies?: Pick<Release, "group" | "checksPorts" | "asksForRetry">,
   endsEarly?: EarlyEnd,
 ): Promise<number> {
   const { api } = invocation;
@@ -273,7 +273,7 @@ function explainFailure(
   const cause = culprit ? `${culprit.Name}: ${failureReason(culprit)}` : StatusDescription;
   const next = wasReverted(deployment)
     ? `The version before it returns${revertedCounts}: ${commandFor("status", job)} shows how far that is`
-    : retryAdvice(job, JobVersion, ofJob);
+    : retryAdvice(job, JobVersion, ofJob, !deployment.IsMultiregion);
   return failed(`${version} has failed: ${cause}`, next, culprit);
 }
 

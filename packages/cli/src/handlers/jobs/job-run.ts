@@ -34,6 +34,7 @@ export async function runJob(invocation: Invocation): Promise<number> {
     body: {
       Job: job,
       Submission: submission,
+      RetryFailed: true,
       ...(checkIndex !== undefined && { EnforceIndex: true, JobModifyIndex: checkIndex }),
       ...preserved(flags),
       ...(flags.has("eval-priority") && { EvalPriority: flags.number("eval-priority") }),
@@ -48,6 +49,7 @@ export async function runJob(invocation: Invocation): Promise<number> {
   const code = await followEvaluation(invocation, response, {
     action: "registration",
     job,
+    asksForRetry: true,
     checksPorts: publishesStaticPort(job),
     awaitsCompletion: flags.switch("wait"),
   });
@@ -99,7 +101,7 @@ export const preserved = (flags: Invocation["flags"]): BodyOf<"planJob" | "regis
   Object.fromEntries(PRESERVING.filter(([name]) => flags.switch(name)).map(([, field]) => [field, true]));
 
 /** A successful change of a job. Scripts for Nomad's command line look for `Job ACTION successful`. */
-interface JobChange extends Pick<Release, "group" | "checksPorts"> {
+interface JobChange extends Pick<Release, "group" | "checksPorts" | "asksForRetry"> {
   readonly action?: "registration" | "start" | "scale";
   /** Given if the job may be periodic, or have several regions. */
   readonly job?: Pick<ApiJob, "ID" | "Periodic" | "Multiregion">;
@@ -146,7 +148,7 @@ type JobDiff = NonNullable<Plan["Diff"]>;
 /** The part that the diffs of jobs, groups, tasks and blocks have in common. */
 type ObjectDiff = Pick<JobDiff, "Type" | "Fields" | "Objects">;
 
-/** Exit code 0: nothing would change; 1: allocations would be created or stopped; 255: the plan failed. */
+/** Exit code 0: nothing would change; 1: allocations would be created or stopped, or the release has failed; 255: the plan failed. */
 export async function planJob(invocation: Invocation): Promise<number> {
   try {
     const { api, flags, out } = invocation;
@@ -155,6 +157,7 @@ export async function planJob(invocation: Invocation): Promise<number> {
       Job: job,
       Diff: flags.optionalSwitch("diff") ?? true,
       PolicyOverride: flags.switch("policy-override"),
+      RetryFailed: true,
       ...preserved(flags),
     };
     const plan: RegionalPlans = job.Multiregion?.Regions?.length
@@ -216,6 +219,7 @@ export function printPlan(invocation: Invocation, plan: Plan): void {
   const { out } = invocation;
   if (plan.Diff) printDiff(invocation, plan.Diff);
   out.heading("Scheduler dry-run:");
+  if (plan.FailedRelease) out.line(out.colour("yellow", `- ${failedReleaseText(plan.FailedRelease)}`));
   const failed = Object.entries(plan.FailedTGAllocs ?? {});
   const waits = waitLines(plan.AwaitedJobs);
   for (const line of waits) out.line(out.colour("yellow", `- ${line}`));
@@ -227,9 +231,17 @@ export function printPlan(invocation: Invocation, plan: Plan): void {
   if (plan.Warnings !== "") out.line(out.colour("yellow", `\nJob Warnings:\n${plan.Warnings}`));
 }
 
+function failedReleaseText({ Version, IsRetried }: NonNullable<Plan["FailedRelease"]>): string {
+  const outlook = IsRetried
+    ? `A run tries it again, as version ${Version + 1}`
+    : "A run does not try it again: first return to an earlier version, with `steppe job revert`";
+  return `The job is unchanged, but the deployment of version ${Version} has failed. ${outlook}.`;
+}
+
 const CHANGES = ["Place", "Stop", "Migrate", "DestructiveUpdate", "Canary", "Preemptions"] as const;
 
-export function changes({ Annotations }: Plan): boolean {
+export function changes({ Annotations, FailedRelease }: Plan): boolean {
+  if (FailedRelease) return true;
   return Object.values(Annotations?.DesiredTGUpdates ?? {}).some((update) =>
     CHANGES.some((name) => (update[name] ?? 0) > 0),
   );

@@ -1,7 +1,8 @@
 import { secretOf } from "@steppe/access";
 import { annotateDiff, JobOverlay, schedule, SchedulerCache, type SchedulerResult } from "@steppe/scheduler";
-import { formatTimestamp, jobKey, keepCounts, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
+import { formatTimestamp, jobKey, keepCounts, type ReadView, retriedCopies, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import {
+  type Allocation,
   decode,
   decodeInputInSteps,
   DesiredUpdatesSchema,
@@ -27,6 +28,7 @@ import { jsonInSteps } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
 import type { Handlers } from "../nomad-context.js";
 import { EventLoopSlices } from "@steppe/shared";
+import { failedReleaseOf } from "./failed-release.js";
 import { draftJob } from "./job-draft.js";
 import { RegionClient } from "./multiregion-calls.js";
 import { COPY_PARAMETER, copyFor, isUnchangedCopy } from "./multiregion-copies.js";
@@ -56,10 +58,13 @@ export const planHandlers = {
     // Apply the same options as a registration would.
     if (existing && body.PreserveCounts === true) keepCounts(job, existing);
     if (body.PreserveResources === true) keepResources(job, existing);
-    const planned = nextVersion(job, existing);
+    const isUnchanged = existing !== undefined && jobSpecEqual(existing, job);
+    const FailedRelease = isUnchanged && body.RetryFailed ? failedReleaseOf(view, existing) : undefined;
+    const planned = isUnchanged && !FailedRelease?.IsRetried ? existing : nextVersion(job, existing);
+    const retried = FailedRelease?.IsRetried && !job.Multiregion ? retriedCopies(view, job) : [];
     // A periodic or parameterized job places nothing itself. A multiregion job is planned as if its turn had come.
     const result = needsEvaluation(planned)
-      ? await dryRun(context, view, withoutRolloutCoordination(planned))
+      ? await dryRun(context, view, withoutRolloutCoordination(planned), retried)
       : undefined;
     const evaluation = result?.evaluation;
     const annotations = result
@@ -75,6 +80,7 @@ export const planHandlers = {
       ...(evaluation?.AwaitedJobs ? { AwaitedJobs: evaluation.AwaitedJobs } : {}),
       JobModifyIndex: index,
       ...(regions.length > 0 && !isNamed && { IndexRegion: regions[0] }),
+      ...(FailedRelease && { FailedRelease }),
       CreatedEvals: createdEvaluations.length > 0 ? createdEvaluations : null,
       Diff: diff && (await slices.run(annotateDiff(diff, annotations, existing, planned))),
       NextPeriodicLaunch: nextLaunch(planned, context.clock.nowMs()),
@@ -103,10 +109,9 @@ function nextLaunch(job: Job, nowMs: number): string | null {
   return atMs === undefined ? null : formatTimestamp(atMs);
 }
 
-/** The job as it would be stored: a new version, unless it is unchanged. */
+/** The job as a new version would store it. */
 function nextVersion(job: Job, existing: Job | undefined): Job {
   if (!existing) return job;
-  if (jobSpecEqual(existing, job)) return existing;
   const { CreateIndex, ModifyIndex, JobModifyIndex } = existing;
   const TaskGroups = job.TaskGroups.map((group) => {
     const before = findGroup(existing, group.Name)?.Scaling;
@@ -119,10 +124,15 @@ function nextVersion(job: Job, existing: Job | undefined): Job {
 }
 
 /** Runs the scheduler for a job as if it were registered, and stores nothing. */
-export async function dryRun(context: ServerContext, view: ReadView, job: Job): Promise<SchedulerResult> {
+export async function dryRun(
+  context: ServerContext,
+  view: ReadView,
+  job: Job,
+  changed?: readonly Allocation[],
+): Promise<SchedulerResult> {
   const { clock, random } = context;
   const evaluation: Evaluation = { ...jobEvaluation(context, job, EvalTrigger.jobRegister), AnnotatePlan: true };
   const config = view.get("schedulerConfig", SCHEDULER_CONFIG_KEY);
   const scope = { nowMs: clock.nowMs(), random, config, cache: new SchedulerCache() };
-  return new EventLoopSlices(clock).run(schedule(new JobOverlay(view, job), evaluation, scope));
+  return new EventLoopSlices(clock).run(schedule(new JobOverlay(view, job, changed), evaluation, scope));
 }

@@ -28,6 +28,7 @@ import { consulWarnings } from "../services/consul-checks.js";
 import { checkVaultUse } from "../vault.js";
 import { clusterWarnings } from "./cluster-warnings.js";
 import { admitEnvQuoting } from "./env-quoting.js";
+import { retryField } from "./failed-release.js";
 import { hiddenDomainProblems } from "./hidden-domains.js";
 import { checkDependencies } from "./job-dependencies.js";
 import { currentDraft, type JobDraft } from "./job-draft.js";
@@ -91,6 +92,7 @@ export function registrationPayload(
     submission: body.Submission ? submissionOf(body.Submission, job) : null,
     enforceIndex: body.EnforceIndex ? (body.JobModifyIndex ?? 0) : null,
     preserveCounts: body.PreserveCounts ?? false,
+    ...(body.RetryFailed && retryField(context.state, context.state.get("jobs", jobKey(job.Namespace, job.ID)))),
     ...submitterField(context, request),
   };
 }

@@ -11,6 +11,7 @@ import {
   JobType,
   MULTIREGION_LOG_VERSION,
   type MultiregionChange,
+  RELEASE_RETRY_LOG_VERSION,
   type ScalingPolicy,
 } from "@steppe/structs";
 import { errors } from "../../errors.js";
@@ -20,6 +21,7 @@ import { recordApprovedVersions } from "../../rules/jobs/approved-versions.js";
 import { forgetChildRun, forgetRuns } from "../../rules/jobs/job-history.js";
 import { recordStop, requireNoPreparedJob, supersedePreparedJob } from "../../rules/jobs/multiregion.js";
 import { runningSpecification } from "../../rules/jobs/rejected-versions.js";
+import { retriedCopies } from "../../rules/jobs/retried-copies.js";
 import { changedSince, type LeaderDecision } from "../../rules/retention.js";
 import { passOnVolumeClaims } from "../../rules/volumes/claim-succession.js";
 import { deleteVolumeClaims } from "../../rules/volumes/volume-claims.js";
@@ -39,6 +41,8 @@ export interface JobRegisterPayload extends Submitted {
   enforceIndex?: number | null;
   /** Keep the counts of groups that exist already. */
   preserveCounts?: boolean;
+  /** If the job still has this JobModifyIndex, an unchanged specification tries its release again. */
+  retriedIndex?: number;
 }
 
 export interface JobWriteResult {
@@ -62,12 +66,14 @@ export interface JobDeregisterPayload extends Submitted {
 }
 
 export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
-  fieldsSince: { submitter: JOB_HISTORY_LOG_VERSION },
+  fieldsSince: { submitter: JOB_HISTORY_LOG_VERSION, retriedIndex: RELEASE_RETRY_LOG_VERSION },
   needs: ({ job }) => newestFeatureOf(job),
-  apply: (txn, { job, evaluation, submission, enforceIndex, preserveCounts, submitter }) => {
+  apply: (txn, { job, evaluation, submission, enforceIndex, preserveCounts, submitter, retriedIndex }) => {
     const existing = checkRegistration(txn, job, enforceIndex);
     if (existing && preserveCounts) keepCounts(job, existing);
-    const written = upsertJob(txn, job, submission);
+    const isRetry = existing !== undefined && existing.JobModifyIndex === retriedIndex && jobSpecEqual(existing, job);
+    if (isRetry) for (const alloc of retriedCopies(txn, job)) txn.put("allocations", alloc);
+    const written = isRetry ? putNextVersion(txn, job, submission, true) : upsertJob(txn, job, submission);
     if (written !== existing) {
       // A coordinator of an older release sends its copy unprepared. It has to wait like any other.
       if (isRolloutCoordinated(job)) requireNoPreparedJob(txn, job);

@@ -140,6 +140,8 @@ export const JobPlanResponseSchema = struct("JobPlanResponse", {
   JobModifyIndex: uint(),
   /** Not in Nomad: the region whose index a registration checks, if a multiregion job does not name this one. */
   IndexRegion: omit(str()),
+  /** Not in Nomad: with `RetryFailed`, set if the job is unchanged and the deployment of its version has failed. */
+  FailedRelease: omit(ptr(struct("FailedRelease", { Version: uint(), IsRetried: bool() }))),
   CreatedEvals: list(EvaluationSchema),
   Diff: ptr(JobDiffSchema),
   NextPeriodicLaunch: ptr(str()),

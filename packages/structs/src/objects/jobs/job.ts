@@ -64,6 +64,9 @@ export interface JobVersionTag extends Static<typeof JobVersionTagSchema> {}
 
 export const COMPOSE_RELEASE_LOG_VERSION = 8;
 
+/** From this log version on, a registration can give an unchanged job a new version. */
+export const RELEASE_RETRY_LOG_VERSION = 9;
+
 /** Asks the servers to judge a version of a Compose project, and to revert it service by service. It lists groups. */
 const ComposeReleaseSchema = struct("ComposeRelease", {
   /** Those that the version releases. It only holds the others. */
