@@ -7,7 +7,7 @@ import { any, map, nanos, omit, ptr, secret, str, struct, uint } from "../schema
  */
 export const jobValuesPrefix = (jobID: string): string => `nomad/jobs/${jobID}/~values/`;
 
-/** The variable with a Compose project's key, its node and its lock. It outlasts the collection of the project's jobs. */
+/** The variable with a Compose project's key, its node and its lock. It outlasts the collection of the jobs. */
 export const projectStatePath = (project: string): string => `nomad/jobs/${project}/~compose`;
 
 export const VariableLockSchema = struct("VariableLock", {

@@ -148,7 +148,10 @@ type JobDiff = NonNullable<Plan["Diff"]>;
 /** The part that the diffs of jobs, groups, tasks and blocks have in common. */
 type ObjectDiff = Pick<JobDiff, "Type" | "Fields" | "Objects">;
 
-/** Exit code 0: nothing would change; 1: allocations would be created or stopped, or the release has failed; 255: the plan failed. */
+/**
+ * Exit code 0: nothing would change; 1: allocations would be created or stopped, or the job's release has failed;
+ * 255: the plan failed.
+ */
 export async function planJob(invocation: Invocation): Promise<number> {
   try {
     const { api, flags, out } = invocation;

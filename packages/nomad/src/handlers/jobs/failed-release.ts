@@ -1,4 +1,4 @@
-// `RetryFailed`. The scheduler updates nothing after a failed deployment, so only a new version can try a release again.
+// `RetryFailed`. The scheduler updates nothing after a failed deployment, so only a new version tries a release again.
 // A client has to ask for that: programs written for Nomad register an unchanged job and expect no change.
 import { requiredLogVersion } from "@steppe/peers";
 import { deploymentOf, type ReadView } from "@steppe/state";

@@ -198,7 +198,7 @@ async function repeatProjectStop(
   return isUnchanged ? { id: evaluation.ID, index } : undefined;
 }
 
-/** A Compose project without a main job has nothing to schedule. The evaluation cancels a run that would register one. */
+/** A Compose project without a main job has nothing to schedule. The evaluation only cancels a run that waits. */
 async function recordProjectStop(
   context: ServerContext,
   Namespace: string,
