@@ -29,6 +29,8 @@ const OWN_TIMERS = {
   "waiting/wait.ts": "it is the mechanism",
   "handlers/access/login.ts": "it waits for a person in a browser",
   "handlers/cluster/debug.ts": "it samples at an interval",
+  "handlers/compose/stop-watch.ts": "it looks for a stop beside a build or a pull, and waits for nothing",
+  "handlers/images/docker.ts": "the time that a cancelled Docker has to exit",
   "handlers/jobs/job-logs.ts": "it reopens a stream that has no end",
   "handlers/jobs/job-restart.ts": "it pauses for -batch-wait",
   "handlers/machines/join.ts": "it pauses once, for the failure detector",
