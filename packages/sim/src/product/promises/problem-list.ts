@@ -33,9 +33,11 @@ async function listed({ servers }: Cluster) {
 /** A settled cluster whose machines all run must list the jobs that are unwell, and nothing else. */
 export async function wrongProblemList(cluster: Cluster): Promise<Problem | undefined> {
   const problems = await listed(cluster);
-  for (const { ID, Kind, Subject, Summary } of problems)
+  for (const { ID, Kind, Subject, Summary } of problems) {
+    if (ID.endsWith(`/${Subject}/spread`) && sharesOneMachine(cluster, Subject)) continue;
     if (ID.endsWith(`/${Subject}/revert`) ? !mayBeReverted(cluster, Subject) : isWell(cluster, Kind, Subject))
       return { rule: RULE, text: `the list says: ${Summary}`, job: Subject };
+  }
   for (const job of cluster.model.rules.keys()) {
     // A job has one entry, so a worse problem can stand in for its revert.
     if (problems.some(({ Subject }) => Subject === job)) continue;
@@ -62,6 +64,18 @@ function isWell(cluster: Cluster, kind: string, subject: string): boolean {
   // The proxies may lack room or a node for the same reason as a job.
   const allAreWell = [...cluster.model.rules.keys()].every((job) => verdictOn(cluster, job) === "well");
   return allAreWell && !cluster.authority.misdirected.has(subject);
+}
+
+/** Whether one machine runs all copies of a group that has several. */
+function sharesOneMachine({ nodes }: Cluster, job: string): boolean {
+  const copies = nodes.machines.flatMap((machine) =>
+    machine.applications
+      .filter(({ jobID, task, isRunning }) => jobID === job && task === MAIN_TASK && isRunning)
+      .map(({ group }) => ({ group, machine })),
+  );
+  return [...Map.groupBy(copies, ({ group }) => group).values()].some(
+    (own) => own.length > 1 && new Set(own.map(({ machine }) => machine)).size === 1,
+  );
 }
 
 /** The servers' revert is listed for ten minutes, also if the job is well again. */
