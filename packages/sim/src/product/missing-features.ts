@@ -47,6 +47,13 @@ export const missingFeatures: readonly Omit<Mutation, "suite">[] = [
     after: 'if (atMs > -Infinity) return { kind: "never" };',
   },
   {
+    name: "without the early revert",
+    needs: ["cache", "auto_revert", "deploy"],
+    file: "packages/leader/src/deployments/early-revert.ts",
+    before: "if (deployment.Status !== DeploymentStatus.running) return [];",
+    after: "if (deployment.Status !== DeploymentStatus.running || nowMs > 0) return [];",
+  },
+  {
     name: "without auto_revert",
     file: "packages/leader/src/deployments/deployment-rollback.ts",
     before: "deployment.TaskGroups[name]?.AutoRevert))",

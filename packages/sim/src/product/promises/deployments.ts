@@ -1,5 +1,5 @@
 // What a deployment may do, and what its verdicts need, by docs/running-jobs/deployments.md.
-import { jobKey } from "@steppe/state";
+import { jobKey, versionsOf } from "@steppe/state";
 import { type Allocation, type Deployment, deploymentActive } from "@steppe/structs";
 
 import { versionOf } from "../model/job-file.js";
@@ -49,6 +49,29 @@ export function wrongUpdate(entry: Entry, { before, after }: ChangeOf<"allocatio
     .filter(({ JobVersion, JobCreateIndex }) => JobVersion === job.Version && JobCreateIndex === job.CreateIndex)
     .find(({ ID, Status }) => ["failed", "paused"].includes(Status) && entry.known.has("deployments", ID));
   return halted && broken("only the approved version runs", `is updated, although the deployment is ${halted.Status}`);
+}
+
+/** A version that has replaced the stable one, and has crashed in every copy, gets no further attempt. */
+export function missedRevert(entry: Entry, { before, after }: ChangeOf<"allocations">): Problem | undefined {
+  const deployment = after && !before ? entry.before.get("deployments", after.DeploymentID ?? "") : undefined;
+  if (!after || deployment?.Status !== "running" || !entry.known.has("deployments", deployment.ID)) return undefined;
+  if (!groupOf(after)?.Update?.AutoRevert || !entry.known.isCurrent(after)) return undefined;
+  const key = jobKey(after.Namespace, after.JobID);
+  const stable = versionsOf(entry.before, key).find(({ Stable }) => Stable);
+  const allocs = entry.before.byIndex("allocations", "byJob", key);
+  const tried = allocs.filter(({ DeploymentID }) => DeploymentID === deployment.ID);
+  const hasServed = (one: Allocation): boolean =>
+    one.Job.Version === stable?.Version &&
+    releaseOf(one) !== releaseOf(after) &&
+    one.ClientStatus === "complete" &&
+    one.TaskStates?.["app"]?.Health !== "unhealthy";
+  const isDue =
+    tried.length > 0 &&
+    tried.every((one) => one.ClientStatus === "failed" && one.DeploymentStatus?.Healthy === false) &&
+    allocs.every((one) => !isLive(one) && !entry.state.isRecent(runTimeMs(one.ModifyTime))) &&
+    allocs.some(hasServed);
+  const text = `${describe(after)} is placed, although version ${stable?.Version} would serve`;
+  return isDue ? { rule: "auto_revert ends an outage at once", text, job: after.JobID } : undefined;
 }
 
 /** An allocation that moves is judged by its `migrate` block. */

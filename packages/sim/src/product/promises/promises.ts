@@ -14,7 +14,7 @@ import { changedAddress, missingNetwork, StandbyPromises } from "./cluster-netwo
 import { wrongDeletion } from "./collection.js";
 import type { CommittedState } from "./committed-state.js";
 import { DeparturePromises } from "./departures.js";
-import { DeploymentPromises, wrongScaling, wrongUpdate } from "./deployments.js";
+import { DeploymentPromises, missedRevert, wrongScaling, wrongUpdate } from "./deployments.js";
 import { DisruptionPromises } from "./disruptions.js";
 import { type Entry, KnownRows } from "./entry.js";
 import { wastedCertificate } from "./https.js";
@@ -133,7 +133,8 @@ export class Promises implements ApplicationObserver {
       (placed && (wrongNode(entry, placed) ?? wrongStart(entry, placed))) ??
       this.#retries.onAllocation(entry, change) ??
       this.#departures.onAllocation(entry, change) ??
-      wrongUpdate(entry, change)
+      wrongUpdate(entry, change) ??
+      missedRevert(entry, change)
     );
   }
 
