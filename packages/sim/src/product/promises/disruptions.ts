@@ -200,10 +200,10 @@ export class DisruptionPromises {
     const upCount = isSystem ? new Set(up.map(({ NodeID }) => NodeID)).size : countCopies(up, copies, group.Count);
     const isNew = (one: Allocation): boolean =>
       !one.PreviousAllocation && this.#state.isRecent(one.CreateTime / NS_PER_MS - EPOCH_MS);
-    // A system job goes on without the nodes that are away or closed.
+    // A system job goes on without the nodes that are away or closed, or that have reported a failed engine.
     const isOpen = ({ NodeID }: Allocation): boolean => {
       const node = view.get("nodes", NodeID);
-      return node !== undefined && nodeReady(node);
+      return node !== undefined && nodeReady(node) && node.Drivers?.["raw_exec"]?.Healthy !== false;
     };
     const expected = copies.filter(
       (one) => isUp(one) || (!isNew(one) && isOpen(one) && one.ClientStatus !== "unknown"),
