@@ -100,8 +100,6 @@ export function stopsFirst(
 interface WantedCopies {
   /** What the state has recorded for a service. Without a record, its copies have to tell. */
   readonly approvedCount?: number | undefined;
-  /** How many failed copies of a service will not be replaced. */
-  readonly abandoned?: number;
   /** How many nodes lack their copy of a system job, because it has failed or the node was away. */
   readonly lacking?: number;
 }
@@ -135,10 +133,7 @@ export class DisruptionBudget {
       // Without a record only the copies tell the count, and the caller leaves out those on silent nodes.
       const fallback = copies.length === 0 ? findGroup(job, groupName)?.Count : undefined;
       const placed = countInEffect(job, copies, wanted.approvedCount ?? fallback);
-      this.#copies = this.#poolOf(
-        copies,
-        Math.min(placed, countLimit(job, groupName, copies, wanted.approvedCount)) - (wanted.abandoned ?? 0),
-      );
+      this.#copies = this.#poolOf(copies, Math.min(placed, countLimit(job, groupName, copies, wanted.approvedCount)));
     } else {
       // A system job goes on without the nodes that are away or being emptied.
       const present = copies.filter((alloc) => alloc.ClientStatus !== AllocClientStatus.unknown && !isMoving(alloc));

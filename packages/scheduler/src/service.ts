@@ -32,13 +32,7 @@ import { recordImageWaits } from "./reconciliation/image-waits.js";
 import { applyInterruptions } from "./reconciliation/interruptions.js";
 import { acceptLateResults } from "./reconciliation/late-results.js";
 import { stoppingCopies } from "./reconciliation/unreported-stops.js";
-import {
-  type GroupChanges,
-  reconcileGroup,
-  startGroup,
-  stopGroup,
-  type UpdateClassifier,
-} from "./reconciliation/reconciler.js";
+import { type GroupChanges, reconcileGroup, startGroup, stopGroup } from "./reconciliation/reconciler.js";
 import { recoveryEndMs } from "./reconciliation/relapses.js";
 import { presentGroup } from "./reconciliation/renamed-copies.js";
 import { queueBlockedGroup, placeAll } from "./reconciliation/replacements.js";
@@ -47,6 +41,7 @@ import { standInsOfRemovedGroup } from "./reconciliation/regrouping.js";
 import { holdDependencies } from "./reconciliation/stop-order.js";
 import { StopReason } from "./reconciliation/stop-reasons.js";
 import { jsonEqual, needsReplacement } from "./reconciliation/task-changes.js";
+import type { UpdateClassifier } from "./reconciliation/update-kinds.js";
 
 interface GroupWork {
   readonly group: TaskGroup;

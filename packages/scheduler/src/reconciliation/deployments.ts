@@ -62,6 +62,8 @@ export interface Rollout {
   readonly mayPlace: boolean;
   /** How many allocations may be replaced by the new version now. */
   readonly replacements: number;
+  /** How many healthy copies the deployment requires. 0 without one. */
+  readonly total: number;
   /** The group's `update.canary`. */
   readonly canaries: number;
   /** The deployment requires canaries and has not been promoted. */
@@ -93,6 +95,7 @@ export function groupRollout(
     deploymentID: current && deploymentActive(current) ? current.ID : undefined,
     mayPlace: true,
     replacements: rolls ? (group.Update?.MaxParallel ?? 0) : Infinity,
+    total: state?.DesiredTotal ?? 0,
     canaries: rolls ? (group.Update?.Canary ?? 0) : 0,
     canarying: state !== undefined && state.DesiredCanaries > 0 && !state.Promoted,
     promoted: state?.Promoted ?? false,

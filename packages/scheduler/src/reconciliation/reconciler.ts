@@ -21,6 +21,7 @@ import { chooseStandIns, outdatedCopies, spareCopies } from "./stand-ins.js";
 import { isReleased, separateSucceeded, succeeds, updatedHandovers } from "./start-first.js";
 import { StopReason } from "./stop-reasons.js";
 import { needsReplacement } from "./task-changes.js";
+import { splitUpdates, type UpdateClassifier } from "./update-kinds.js";
 import { PLACEMENTS_PER_BATCH } from "../placement-batches.js";
 
 export interface Stop {
@@ -70,9 +71,6 @@ export interface GroupChanges {
   /** How many failed allocations of an older version stay as they are, because the update is in place. */
   skipped: number;
 }
-
-/** Decides how an allocation of an older version is updated. */
-export type UpdateClassifier = (alloc: Allocation) => "inPlace" | "destructive";
 
 export interface EarlierVersions {
   /** The version that the group stays on while the job's version waits for its dependencies. */
@@ -175,7 +173,7 @@ export function* reconcileGroup(
   const migrating = new Set(lists.migrating);
   const moved = kept.filter((alloc) => migrating.has(alloc));
   const updatable = kept.filter((alloc) => !migrating.has(alloc) && !lists.awaited.has(alloc));
-  const outdated = splitUpdates(job, updatable, classifyUpdate);
+  const outdated = splitUpdates(job, group, updatable, rollout, classifyUpdate);
   const waits = keptVersion !== undefined;
   // A deployment that another group begins must plan canaries also for old copies that are only now replaced.
   const willBeOutdated = waits && needsReplacement(keptVersion, job, group.Name);
@@ -196,7 +194,7 @@ export function* reconcileGroup(
   // Added allocations count against `max_parallel`: they try the new version before a working allocation is stopped.
   const limit = canarying || waits ? 0 : Math.max(rollout.replacements - missing - returning.length, 0);
   const due = dueForReplacement(outdated.destructive, (alloc) => alloc, {
-    budget: () => budgetOf(job, group, lists, { kept, skipped: outdated.skipped, approvedCount }),
+    budget: () => budgetOf(job, group, lists, { kept, approvedCount }),
     most: limit,
     maxParallel: group.Update?.MaxParallel ?? 0,
   });
@@ -268,24 +266,15 @@ function stopSurplus(job: Job, group: TaskGroup, surplus: Surplus, changes: Grou
     if (needsStop(alloc) && !standIns.has(alloc)) changes.stops.push({ alloc, reason: StopReason.notNeeded });
 }
 
-interface Copies {
-  readonly kept: readonly Allocation[];
-  /** The failed allocations that the new version leaves as they are. */
-  readonly skipped: readonly Allocation[];
-  readonly approvedCount: number | undefined;
-}
-
 function budgetOf(
   job: Job,
   group: TaskGroup,
   lists: ClassifiedAllocations,
-  { kept, skipped, approvedCount }: Copies,
+  { kept, approvedCount }: { kept: readonly Allocation[]; approvedCount: number | undefined },
 ): DisruptionBudget {
   const unreachable = new Set([...lists.disconnecting, ...lists.stopping]);
-  const awaitsReschedule = new Set(lists.later.map(({ alloc }) => alloc));
-  const abandoned = skipped.filter((alloc) => !awaitsReschedule.has(alloc)).length;
   const reachable = kept.filter((alloc) => !unreachable.has(alloc));
-  return new DisruptionBudget(job, group.Name, reachable, { abandoned, approvedCount });
+  return new DisruptionBudget(job, group.Name, reachable, { approvedCount });
 }
 
 /** The displaced copies that the group lacks. */
@@ -468,28 +457,3 @@ function countUpdates({ kept, replaced, moved, due, missing, lists }: Outcome, c
   updates.RescheduleLater = changes.later.length;
   updates.Ignore = kept.length - moved.length - changes.inPlace.length - due.length;
 }
-
-function splitUpdates(
-  job: Job,
-  kept: readonly Allocation[],
-  classifyUpdate: UpdateClassifier,
-): { inPlace: Allocation[]; destructive: Allocation[]; skipped: Allocation[] } {
-  const skipped: Allocation[] = [];
-  const inPlace: Allocation[] = [];
-  const destructive: Allocation[] = [];
-  for (const alloc of kept) {
-    if (isOfVersion(alloc, job) || NOT_UPDATABLE.has(alloc.ClientStatus)) continue;
-    if (classifyUpdate(alloc) === "destructive") destructive.push(alloc);
-    // A failed allocation has no running tasks to update.
-    else if (alloc.ClientStatus === AllocClientStatus.failed) skipped.push(alloc);
-    else inPlace.push(alloc);
-  }
-  return { inPlace, destructive, skipped };
-}
-
-/** Allocations that have finished or are unreachable cannot be updated. */
-const NOT_UPDATABLE: ReadonlySet<string> = new Set([
-  AllocClientStatus.complete,
-  AllocClientStatus.lost,
-  AllocClientStatus.unknown,
-]);

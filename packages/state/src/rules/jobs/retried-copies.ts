@@ -3,8 +3,9 @@ import { type Allocation, type Job, jobKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 
 /**
- * The job's failed allocations, marked to be rescheduled at once when its release is tried again. A version with the
- * same tasks would otherwise leave them as they are, and try itself on the next copy that still serves.
+ * The job's failed allocations, marked to be rescheduled at once when its release is tried again. The scheduler
+ * replaces them by itself only in a group that still has copies with other tasks, so a group whose only copy has failed
+ * would not be tried again.
  */
 export const retriedCopies = (read: Pick<Txn, "byIndex">, { Namespace, ID }: Job): Allocation[] =>
   read
