@@ -106,6 +106,20 @@ describeWithBrowser("the web interface at work", () => {
     await sees("No node is in the datacenter dc9");
   });
 
+  test("the unchanged file of a failed release is tried again, and its plan says so", async () => {
+    await runService("retried", task("sleep 600"), { Update: { HealthCheck: "manual" } });
+    const deployment = () => cluster.json<{ ID: string; JobVersion: number } | null>("s", "/v1/job/retried/deployment");
+    const { ID } = await until(deployment, "the deployment");
+    await cluster.json("s", `/v1/deployment/fail/${ID}`, { method: "PUT", body: { DeploymentID: ID } });
+    await page.goto(url("/jobs/retried@default/edit"));
+    await button("Plan").click();
+    await sees("the deployment of version 0 has failed");
+    await sees("tries again, as version 1");
+    await button("Run").click();
+    await until(async () => (await deployment())?.JobVersion === 1, "the second deployment");
+    await cluster.json("s", "/v1/job/retried?purge=true", { method: "DELETE" });
+  });
+
   test("what a colleague has changed since the plan is kept, and planned anew", async () => {
     await page.goto(url("/jobs/chatty@default/edit"));
     await editor().fill(CHATTY.replace("sleep 0.2", "sleep 0.1"));

@@ -79,6 +79,8 @@ export interface JobPlan {
     readonly DesiredTGUpdates: Readonly<Record<string, Readonly<Record<string, number>>>> | null;
   } | null;
   readonly FailedTGAllocs: Readonly<Record<string, AllocationMetric>> | null;
+  /** Set if the job is unchanged, and the deployment of its version has failed. */
+  readonly FailedRelease?: { readonly Version: number; readonly IsRetried: boolean };
   readonly JobModifyIndex: number;
   readonly NextPeriodicLaunch: string | null;
   readonly Warnings: string;
@@ -121,15 +123,16 @@ export async function parseJob(submission: Submission, namespace: string): Promi
 
 const nameOf = (job: Job): JobName => ({ id: job.ID, namespace: job.Namespace });
 
-export const planJob = (job: Job): Promise<JobPlan> =>
-  request<JobPlan>(jobPath(nameOf(job), "/plan"), { method: "PUT", body: { Job: job, Diff: true } });
+/** The plan of a run needs `RetryFailed`, as `runJob` sends it. That of a revert does not. */
+export const planJob = (job: Job, options?: { RetryFailed: boolean }): Promise<JobPlan> =>
+  request<JobPlan>(jobPath(nameOf(job), "/plan"), { method: "PUT", body: { Job: job, Diff: true, ...options } });
 
-/** Registers a job, unless it has been modified since `modifyIndex`. */
+/** Registers a job, unless it has been modified since `modifyIndex`. An unchanged job retries a failed release. */
 export const runJob = (job: Job, modifyIndex: number, submission?: Submission): Promise<unknown> =>
   request("/v1/jobs", {
     method: "PUT",
     query: { namespace: job.Namespace },
-    body: { Job: job, EnforceIndex: true, JobModifyIndex: modifyIndex, Submission: submission },
+    body: { Job: job, EnforceIndex: true, JobModifyIndex: modifyIndex, Submission: submission, RetryFailed: true },
   });
 
 export const stopJob = (job: JobName, purge: boolean): Promise<unknown> =>

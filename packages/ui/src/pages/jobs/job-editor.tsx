@@ -255,7 +255,7 @@ function usePlan({ text, namespace, scaled, onRescaled, draft }: PlanOptions) {
   const makePlan = async (kept: readonly ScaledGroup[]): Promise<void> => {
     setPlanned(undefined);
     const job = withScaledCounts(await parseJob(submissionOf(text), namespace), kept);
-    setPlanned({ job, plan: await planJob(job), of: [text, namespace, kept] });
+    setPlanned({ job, plan: await planJob(job, { RetryFailed: true }), of: [text, namespace, kept] });
   };
   const planAnew = async (name: JobName): Promise<void> => {
     const now = await request<Job>(jobPath(name));

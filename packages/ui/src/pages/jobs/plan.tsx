@@ -11,6 +11,7 @@ export function PlanSummary({ plan, job }: { plan: JobPlan; job: Job }) {
   const failed = Object.entries(plan.FailedTGAllocs ?? {});
   return (
     <div class="stack">
+      {plan.FailedRelease !== undefined && <FailedReleaseNotice {...plan.FailedRelease} />}
       {plan.Warnings !== "" && (
         <div class="notice wait">
           <strong>The job works, with a warning</strong>
@@ -43,6 +44,19 @@ export function PlanSummary({ plan, job }: { plan: JobPlan; job: Job }) {
         <p>Next launch: {new Date(plan.NextPeriodicLaunch).toLocaleString()}</p>
       )}
       {plan.Diff !== null && <Differences diff={plan.Diff} />}
+    </div>
+  );
+}
+
+function FailedReleaseNotice({ Version, IsRetried }: NonNullable<JobPlan["FailedRelease"]>) {
+  return (
+    <div class="notice wait">
+      <strong>The job is unchanged, but the deployment of version {Version} has failed</strong>
+      <p>
+        {IsRetried
+          ? `Running it tries again, as version ${Version + 1}.`
+          : "Running it does not try again: first revert to an earlier version."}
+      </p>
     </div>
   );
 }
