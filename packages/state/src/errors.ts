@@ -47,6 +47,7 @@ export const errors = defineErrors({
       'the group "{group}" exists only in a version that has not passed its deployment: revert the job, or run a job file',
     status: 400,
   },
+  jobStopped: { message: 'Enforcing no stop after index {index}: job "{jobID}" was stopped since', status: 409 },
   jobVersionNotFound: {
     message: 'job "{jobID}" in namespace "{namespace}" at version {version} not found',
     status: 404,

@@ -3,7 +3,7 @@ import { jobValuesPrefix } from "@steppe/structs";
 
 import type { Invocation } from "../invocation.js";
 import { byId, type NamespacedId } from "../request.js";
-import { jobsNear, type ProjectJobRow, statePath } from "./project-jobs.js";
+import { findProject, jobsNear, type ProjectJobRow, projectOf, statePath } from "./project-jobs.js";
 import { undefinedIfDenied } from "./resolve.js";
 
 /** The end of the paths that the translation makes. Somebody else's variable is never deleted. */
@@ -67,8 +67,28 @@ export async function stopRuns({ api }: Invocation, project: string, jobs: reado
  * know no such project or are too old to record the stop.
  */
 export async function recordStop({ api }: Invocation, { ID, Namespace }: NamespacedId): Promise<boolean> {
-  if ((await jobsNear(api, ID)).some((job) => job.ID === ID && job.Namespace === Namespace)) return false;
+  const namesake = (await jobsNear(api, ID)).find((job) => job.ID === ID && job.Namespace === Namespace);
+  if (namesake && projectOf(namesake) !== ID) return false;
   return Boolean((await api.request("deregisterJob", byId({ ID, Namespace }))).EvalID);
+}
+
+/**
+ * The `listed` jobs, and those that a run has registered between that list and the project's stop. Call this after the
+ * stop, from which on the servers refuse the run's registrations. It stops the runs among the late jobs.
+ */
+export async function withLateJobs(
+  invocation: Invocation,
+  project: NamespacedId,
+  listed: readonly ProjectJobRow[],
+): Promise<ProjectJobRow[]> {
+  const jobs = new Map(listed.map((job) => [job.ID, job]));
+  const late = (await findProject(invocation.api, project.ID)).filter(
+    ({ ID, Namespace, Stop, Status }) =>
+      Namespace === project.Namespace && (!jobs.has(ID) || (!Stop && Status !== "dead")),
+  );
+  await stopRuns(invocation, project.ID, late);
+  for (const job of late) jobs.set(job.ID, job);
+  return [...jobs.values()];
 }
 
 /** What `job stop PROJECT` does after it has stopped or purged the job of that name, if there is one. */
@@ -79,7 +99,6 @@ export async function stopRestOfProject(
 ): Promise<void> {
   const { api, flags } = invocation;
   const purges = flags.switch("purge");
-  if (!jobs.some(({ ID }) => ID === project.ID)) await recordStop(invocation, project);
   if (purges) await deleteValues(invocation, project);
   // A batch job that has finished is the record that it need not run again, so only a purge removes it.
   for (const job of jobs.filter(({ ID, Status }) => ID !== project.ID && (purges || Status !== "dead"))) {

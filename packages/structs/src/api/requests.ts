@@ -17,6 +17,8 @@ export const JobRegisterRequestSchema = struct("JobRegisterRequest", {
   PreserveResources: bool(),
   /** Not in Nomad: an unchanged job gets a new version if the deployment of its current one has failed. */
   RetryFailed: omit(bool()),
+  /** Not in Nomad: refuses the job if it, or its Compose project, has the evaluation of a stop after this index. */
+  EnforceNoStopAfter: omit(ptr(uint())),
   EvalPriority: uint(),
   Region: str(),
   Namespace: str(),

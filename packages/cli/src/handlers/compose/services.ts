@@ -5,6 +5,7 @@ import { dependencyDepths } from "@steppe/structs/outcomes";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
+import { findProject } from "../../objects/project-jobs.js";
 import { recordStop } from "../../objects/project-removal.js";
 import { undefinedIfDenied } from "../../objects/resolve.js";
 import { byId } from "../../request.js";
@@ -48,6 +49,8 @@ export async function down(invocation: Invocation): Promise<number> {
   if (rows.length > 0) return stopJob(invocation.with([name]));
   const project = { ID: name, Namespace: invocation.api.namespace ?? "default" };
   if (!(await recordStop(invocation, project).catch(undefinedIfDenied))) throw noProject(invocation, name);
+  // A run may have registered a job just before that stop.
+  if ((await findProject(invocation.api, name)).length > 0) return stopJob(invocation.with([name]));
   invocation.note(`The project "${name}" has no job. A run that has started before this command does not start it`);
   return EXIT.done;
 }

@@ -121,12 +121,18 @@ export class Steps {
     const { api, flags } = this.#invocation;
     await storeValues(this.#invocation, step);
     const EvalPriority = flags.number("eval-priority") ?? 0;
-    const body = { Job: step.job, EnforceIndex: true, JobModifyIndex: step.index, EvalPriority };
+    const conditions = {
+      EnforceIndex: true,
+      JobModifyIndex: step.index,
+      EnforceNoStopAfter: this.run.stops.startIndex,
+    };
+    const body = { Job: step.job, ...conditions, EvalPriority };
     try {
       const { Warnings, JobModifyIndex } = await api.request("registerJob", { body });
       this.#response = { registeredIndex: JobModifyIndex };
       this.#progress.printServerWarnings(Warnings);
     } catch (error) {
+      if (errorMessage(error).includes("Enforcing no stop")) await endIfStopped(this.run);
       // The job has changed since it was read, and the next decision sees how.
       if (!errorMessage(error).includes("Enforcing job modify index")) throw error;
     }

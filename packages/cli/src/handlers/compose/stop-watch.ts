@@ -29,7 +29,8 @@ async function readRows({ api }: Invocation, project: string): Promise<Rows> {
 export class StopWatch {
   /** The jobs that ran at the start. Servers of 0.3.0 collect a stop's evaluation, and make none for a schedule. */
   readonly #live: readonly ProjectJobRow[];
-  readonly #startIndex: number;
+  /** A stop's evaluation with a higher index ends the run. Each registration has the servers check that too. */
+  readonly startIndex: number;
   readonly #stateIndex: number | undefined;
   readonly #ignored = new Set<string>();
 
@@ -42,7 +43,7 @@ export class StopWatch {
     const main = own.filter(({ ID }) => ID === project);
     // Beside a main job, the stop of a schedule is only a pause.
     this.#live = (main.length > 0 ? main : own).filter(({ Stop, Status }) => !Stop && Status !== "dead");
-    this.#startIndex = evaluations.reduce((index, { CreateIndex }) => Math.max(index, CreateIndex), 0);
+    this.startIndex = evaluations.reduce((index, { CreateIndex }) => Math.max(index, CreateIndex), 0);
     this.#stateIndex = stateIndex;
   }
 
@@ -74,7 +75,7 @@ export class StopWatch {
 
   /**
    * The error that ends the run, if the project has been stopped or purged since the start. Call this between an
-   * observation and its write: a later stop then changes the index that the registration enforces.
+   * observation and its write.
    */
   async findStop(): Promise<Error | undefined> {
     const { jobs, evaluations, stateIndex } = await readRows(this.invocation, this.project);
@@ -82,7 +83,7 @@ export class StopWatch {
       ({ ID, CreateIndex }) => !jobs.some((job) => job.ID === ID && job.CreateIndex === CreateIndex && !job.Stop),
     );
     const hasNewStop = evaluations.some(
-      ({ TriggeredBy, CreateIndex }) => TriggeredBy === EvalTrigger.jobDeregister && CreateIndex > this.#startIndex,
+      ({ TriggeredBy, CreateIndex }) => TriggeredBy === EvalTrigger.jobDeregister && CreateIndex > this.startIndex,
     );
     const isPurged = this.#stateIndex !== undefined && stateIndex !== this.#stateIndex;
     const id = [...(hasNewStop || isPurged ? [this.project] : []), ...ended.map(({ ID }) => ID)].find(

@@ -52,15 +52,8 @@ export async function stopJob(invocation: Invocation): Promise<number> {
   for (const { given, dependents } of stops) {
     if (dependents.length > 0) await (await stopOrder()).awaitExits(invocation, dependents);
     const jobs = await findProject(invocation.api, given);
-    const [first] = jobs;
-    const removal = first && (await import("../../objects/project-removal.js"));
-    await removal?.stopRuns(invocation, given, jobs);
-    // A Compose project may have only batch jobs left.
-    if (!first || jobs.some(({ ID }) => ID === given)) stopping.push(...(await stopOne(invocation, given)));
-    if (!first || !removal) continue;
-    // That includes dead jobs, whose lost copies may still run.
-    if (!invocation.flags.switch("detach")) stopping.push(...jobs.filter(({ ID }) => ID !== given));
-    await removal.stopRestOfProject(invocation, { ID: given, Namespace: first.Namespace }, jobs);
+    const project = jobs[0] && { ID: given, Namespace: jobs[0].Namespace };
+    stopping.push(...(await (project ? stopProject(invocation, project, jobs) : stopOne(invocation, given))));
   }
   // These waits come last, so that a task that takes long to stop delays only the jobs that it needs.
   const verdicts: Verdict[] = [];
@@ -68,6 +61,27 @@ export async function stopJob(invocation: Invocation): Promise<number> {
   let worst: number = EXIT.done;
   for (const verdict of verdicts) worst = worseCode(worst, await report(invocation, verdict));
   return worst;
+}
+
+/** Resolves with the jobs whose tasks the command has to wait for. */
+async function stopProject(
+  invocation: Invocation,
+  project: NamespacedId,
+  listed: readonly ProjectJobRow[],
+): Promise<Stopping[]> {
+  const removal = await import("../../objects/project-removal.js");
+  const isMain = ({ ID }: ProjectJobRow): boolean => ID === project.ID;
+  await removal.stopRuns(invocation, project.ID, listed);
+  const stopping: Stopping[] = [];
+  // A Compose project may have only batch jobs left.
+  if (listed.some(isMain)) stopping.push(...(await stopOne(invocation, project.ID)));
+  else await removal.recordStop(invocation, project);
+  const jobs = await removal.withLateJobs(invocation, project, listed);
+  if (!listed.some(isMain) && jobs.some(isMain)) stopping.push(...(await stopOne(invocation, project.ID)));
+  // That includes dead jobs, whose lost copies may still run.
+  if (!invocation.flags.switch("detach")) stopping.push(...jobs.filter((job) => !isMain(job)));
+  await removal.stopRestOfProject(invocation, project, jobs);
+  return stopping;
 }
 
 /** Resolves with the job, if the command has to wait for its tasks. */

@@ -91,6 +91,7 @@ export function registrationPayload(
     evaluation: needsEvaluation(job) ? jobEvaluation(context, job, EvalTrigger.jobRegister, fields) : null,
     submission: body.Submission ? submissionOf(body.Submission, job) : null,
     enforceIndex: body.EnforceIndex ? (body.JobModifyIndex ?? 0) : null,
+    ...(typeof body.EnforceNoStopAfter === "number" && { noStopAfter: body.EnforceNoStopAfter }),
     preserveCounts: body.PreserveCounts ?? false,
     ...(body.RetryFailed && retryField(context.state, context.state.get("jobs", jobKey(job.Namespace, job.ID)))),
     ...submitterField(context, request),

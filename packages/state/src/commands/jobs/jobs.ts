@@ -1,5 +1,6 @@
 import {
   dependencyCycle,
+  EvalTrigger,
   findGroup,
   isParameterized,
   isPeriodic,
@@ -11,8 +12,10 @@ import {
   JobType,
   MULTIREGION_LOG_VERSION,
   type MultiregionChange,
+  PROJECT_META,
   RELEASE_RETRY_LOG_VERSION,
   type ScalingPolicy,
+  STOP_CONDITION_LOG_VERSION,
 } from "@steppe/structs";
 import { errors } from "../../errors.js";
 import { domainConflict } from "../../rules/https.js";
@@ -39,6 +42,8 @@ export interface JobRegisterPayload extends Submitted {
   submission?: JobSubmission | null;
   /** Refuse unless the job's JobModifyIndex is this; 0 if it must not exist. */
   enforceIndex?: number | null;
+  /** Refuse if the job, or the Compose project that it belongs to, was stopped after this index. */
+  noStopAfter?: number;
   /** Keep the counts of groups that exist already. */
   preserveCounts?: boolean;
   /** If the job still has this JobModifyIndex, an unchanged specification tries its release again. */
@@ -66,9 +71,14 @@ export interface JobDeregisterPayload extends Submitted {
 }
 
 export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
-  fieldsSince: { submitter: JOB_HISTORY_LOG_VERSION, retriedIndex: RELEASE_RETRY_LOG_VERSION },
+  fieldsSince: {
+    submitter: JOB_HISTORY_LOG_VERSION,
+    retriedIndex: RELEASE_RETRY_LOG_VERSION,
+    noStopAfter: STOP_CONDITION_LOG_VERSION,
+  },
   needs: ({ job }) => newestFeatureOf(job),
-  apply: (txn, { job, evaluation, submission, enforceIndex, preserveCounts, submitter, retriedIndex }) => {
+  apply: (txn, { job, evaluation, submission, enforceIndex, noStopAfter, preserveCounts, submitter, retriedIndex }) => {
+    if (noStopAfter !== undefined) checkNoStop(txn, job, noStopAfter);
     const existing = checkRegistration(txn, job, enforceIndex);
     if (existing && preserveCounts) keepCounts(job, existing);
     const isRetry = existing !== undefined && existing.JobModifyIndex === retriedIndex && jobSpecEqual(existing, job);
@@ -160,6 +170,18 @@ export function checkEnforceIndex(existing: Job | undefined, enforceIndex: numbe
   } else if (existing.JobModifyIndex !== enforceIndex) {
     throw errors.enforceIndexConflict({ index: enforceIndex, actual: existing.JobModifyIndex });
   }
+}
+
+/**
+ * A repeated stop of a project changes no job, and no stop changes a job that is still to be registered, so
+ * `enforceIndex` misses both. The evaluation is their record. @throws if there is one after `index`
+ */
+function checkNoStop(txn: Txn, job: Job, index: number): void {
+  const jobID = job.Meta?.[PROJECT_META] ?? job.ID;
+  const isStopped = txn
+    .byIndex("evaluations", "byJob", jobKey(job.Namespace, jobID))
+    .some(({ TriggeredBy, CreateIndex }) => TriggeredBy === EvalTrigger.jobDeregister && CreateIndex > index);
+  if (isStopped) throw errors.jobStopped({ jobID, index });
 }
 
 /** Copies the counts of existing groups into the new job. */

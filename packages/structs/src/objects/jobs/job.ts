@@ -67,6 +67,9 @@ export const COMPOSE_RELEASE_LOG_VERSION = 8;
 /** From this log version on, a registration can give an unchanged job a new version. */
 export const RELEASE_RETRY_LOG_VERSION = 9;
 
+/** From this log version on, a registration can require that its job or Compose project has not been stopped. */
+export const STOP_CONDITION_LOG_VERSION = 9;
+
 /** Asks the servers to judge a version of a Compose project, and to revert it service by service. It lists groups. */
 const ComposeReleaseSchema = struct("ComposeRelease", {
   /** Those that the version releases. It only holds the others. */
