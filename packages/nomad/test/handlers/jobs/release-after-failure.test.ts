@@ -98,3 +98,21 @@ test("a release that stops no copy leaves a failed one to its `reschedule` block
   expect(await release(version("new", { ...group, ...tagged(1) }), "running", true)).toBe("successful");
   expect(copiesOf("new")).toHaveLength(1);
 });
+
+describe.each([
+  ["the same count", 3, 2],
+  ["a higher count", 4, 3],
+])("after a failed release with %s", (_, Count, serving) => {
+  test.each([
+    ["is not rescheduled", NEVER],
+    ["is due for its reschedule", {}],
+  ])("whose failed copy %s, later releases stop no further old copy", async (_, policy) => {
+    cluster = await BeatingCluster.start();
+    await cluster.run(version("old", { Count: 3, ...policy }));
+    for (const step of [0, 1, 2, 3]) {
+      await release(version("new", { Count, ...policy, ...tagged(step) }), "failed");
+      expect([step, copiesOf("old").length]).toEqual([step, serving]);
+      await cluster.pass(130);
+    }
+  });
+});
