@@ -145,7 +145,7 @@ function shortage(group: Group): Problem | undefined {
     : wanted.awaitsPromotion
       ? wanted.established?.release
       : undefined;
-  const count = isComplete ? wanted.version.count : survivorsOf(group);
+  const count = Math.min(isComplete ? wanted.version.count : survivorsOf(group), rules.copiesMax);
   const found = copies.filter((copy) => release === undefined || copy.release === release).length;
   if (found >= count) return undefined;
   const what = `copies of ${rules.id}.${name}${release === undefined ? "" : ` with release ${release}`}`;

@@ -75,7 +75,8 @@ export function* unrememberedRuns(view: ReadView): Generator<{ rule: string; tex
     if (isForgotten(view, job)) yield { rule: ONCE, text: `the run of ${job.ID} is not remembered`, job: job.ID };
   for (const { JobID: job, ID, OutputStatus, AllocID } of view.scan("jobRuns")) {
     const node = view.get("nodes", view.get("allocations", AllocID)?.NodeID ?? "");
-    if (OutputStatus === "pending" && node?.Status !== "down")
+    // A dead node that ran a proxy of the ingress stays `disconnected` for a week.
+    if (OutputStatus === "pending" && node?.Status !== "down" && node?.Status !== "disconnected")
       yield { rule: "a failed run has its output", text: `the output of ${job}'s ${ID} is not read`, job };
   }
   for (const { Namespace, JobID: job } of view.scan("runMarks"))
