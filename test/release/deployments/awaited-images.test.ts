@@ -11,10 +11,17 @@ const SERVER = 'CMD ["sh", "-c", "trap exit TERM; sleep inf & wait"]';
 unlessMissing(missingForDockerMachine).describe("a release whose image cannot be pulled", () => {
   const machine = new DockerMachine();
 
-  async function run(ID: string, Type: string, MaxParallel: number, tag: string, code: number): Promise<string> {
+  async function run(
+    ID: string,
+    Type: string,
+    MaxParallel: number,
+    tag: string,
+    code: number,
+    Meta = {},
+  ): Promise<string> {
     const Tasks = [{ Name: ID, Driver: "docker", Config: { image: `${REGISTRY}/${ID}:${tag}`, network_mode: "none" } }];
     const TaskGroups = [{ Name: "g", Update: { MaxParallel, MinHealthyTime: 1e8 }, Tasks }];
-    writeFileSync(machine.path("job.json"), JSON.stringify({ ID, Type, TaskGroups }));
+    writeFileSync(machine.path("job.json"), JSON.stringify({ ID, Type, Meta, TaskGroups }));
     const outcome = await machine.steppe("job run job.json");
     expect(`${outcome.output}exit code ${outcome.code}`).toMatch(new RegExp(`exit code ${code}$`));
     return outcome.output;
@@ -58,5 +65,20 @@ unlessMissing(missingForDockerMachine).describe("a release whose image cannot be
     await machine.startRegistry();
     await run(name, type, 0, "2", 0);
     expect(versionIn(name)).toEqual(["2"]);
+  });
+
+  test("fails a run of `latest` that starts the image which the node had pulled earlier", async () => {
+    const release = (name: string, code: number) => run("moving", "service", 1, "latest", code, { name });
+    machine.push("moving:latest", "ENV VERSION=1", SERVER);
+    await release("a", 0);
+    machine.push("moving:latest", "ENV VERSION=2", SERVER);
+    await machine.stopRegistry();
+    expect(await release("b", 1)).toMatch(/runs, but moving.g\[0\] has not got its image.*\n.*steppe job restart/);
+    await release("b", 1);
+    expect(versionIn("moving")).toEqual(["1"]);
+    await machine.startRegistry();
+    expect((await machine.steppe("job restart -yes moving")).code).toBe(0);
+    await release("b", 0);
+    expect(versionIn("moving")).toEqual(["2"]);
   });
 });

@@ -1,14 +1,18 @@
-// Without a deployment, only the job's evaluations say that its old copies stay for the new images.
+// Whether a release has got its images.
 import type { Evaluation } from "@steppe/structs";
-import { describeAwaitedImages, imageWaitRecordOf } from "@steppe/structs/outcomes";
+import { describeAwaitedImages, imageWaitRecordOf, outdatedImageReason } from "@steppe/structs/outcomes";
+import { terminalStatus } from "@steppe/structs/status";
 
 import type { Invocation } from "../invocation.js";
-import { byId, jobOf } from "../request.js";
+import { byId, jobOf, type NamespacedId } from "../request.js";
 import { superseded } from "./jobs.js";
 import { commandFor, DONE, failed, PATIENCE_MS, unfinished, type Verdict } from "./verdict.js";
 import { wait, waitingFor } from "./wait.js";
 
-/** Waits until the copies that `evaluation` has kept for the images are replaced, or the pulls have failed. */
+/**
+ * Waits until the copies that `evaluation` has kept for the images are replaced, or the pulls have failed. Without a
+ * deployment, only the job's evaluations say that.
+ */
 export function awaitImages(invocation: Invocation, evaluation: Evaluation): Promise<Verdict> {
   const { api } = invocation;
   const name = jobOf(evaluation);
@@ -32,4 +36,21 @@ export function awaitImages(invocation: Invocation, evaluation: Evaluation): Pro
       return unfinished(`${version} is not released yet: ${describeAwaitedImages(first)}`, `See why with ${why}`);
     return waitingFor(`the nodes to pull the images of job "${name.ID}"`, name);
   });
+}
+
+/** A release of the tag `latest` has failed if a copy that it has started runs what its node had pulled earlier. */
+export async function judgeImages({ api }: Invocation, name: NamespacedId): Promise<Verdict> {
+  const job = await api.find("getJob", byId(name));
+  const hasDocker = job?.TaskGroups.some(({ Tasks }) => Tasks.some(({ Driver }) => Driver === "docker"));
+  if (!job || !hasDocker) return DONE;
+  for (const alloc of await api.request("listJobAllocations", byId(name))) {
+    const isNew = !terminalStatus(alloc) && alloc.CreateIndex > job.JobModifyIndex && !alloc.RescheduleTracker;
+    const reason = isNew ? outdatedImageReason(alloc) : undefined;
+    if (reason !== undefined)
+      return failed(
+        `Version ${job.Version} of job "${name.ID}" runs, but ${alloc.Name} has not got its image: ${reason}`,
+        `When the registry responds again, pull the image with ${commandFor("restart", name)}`,
+      );
+  }
+  return DONE;
 }

@@ -34,6 +34,8 @@ export interface Release {
   readonly checksPorts?: boolean | undefined;
   /** The command has asked the servers to try a failed release again. */
   readonly asksForRetry?: boolean;
+  /** A start with the node's older `latest` is a failure. For a revert, a start or a new count it is none. */
+  readonly wantsNewestImages?: boolean;
   /** New allocations have been placed, and no deployment has judged them. */
   readonly needsTrial?: boolean;
 }

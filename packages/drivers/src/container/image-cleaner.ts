@@ -83,6 +83,11 @@ export class ImageCleaner {
     return (this.#images ?? (await this.#update((images) => images))).length > 0;
   }
 
+  /** Whether the node has got the image from a registry. */
+  hasPulled(id: string): Promise<boolean> {
+    return this.#update((images) => images.some((image) => image.id === id && image.name !== ""));
+  }
+
   /** Records an image that a pull under this name, or an archive if the name is empty, has added to the engine. */
   add(id: string, name: string, allocationId: string): Promise<void> {
     return this.#update((images) => {

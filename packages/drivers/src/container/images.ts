@@ -1,5 +1,5 @@
 import { BACKGROUND, type Clock, errorMessage } from "@steppe/shared";
-import { namesRegistry, registryHostOf } from "@steppe/structs";
+import { namesRegistry, OUTDATED_IMAGE_SUFFIX, registryHostOf } from "@steppe/structs";
 
 import type { ConfigReader } from "../config/config-reader.js";
 import type { TaskConfig } from "../contract/driver.js";
@@ -60,6 +60,13 @@ interface SharedPull {
   wasSkipped?: true;
 }
 
+interface FailureAhead {
+  readonly message: string;
+  readonly untilMs: number;
+  /** The allocations that have started without a pull. A restart tries the registry again. */
+  readonly spared: Set<string | undefined>;
+}
+
 interface Target {
   readonly request: ImageRequest;
   readonly name: string;
@@ -86,7 +93,7 @@ export class Images {
   readonly #cleaner: ImageCleaner | undefined;
   readonly #pulls = new Map<string, SharedPull>();
   /** The pulls of `latest` for a release or a move that have just failed, by name and tenant. */
-  readonly #failedAhead = new Map<string, { readonly message: string; readonly untilMs: number }>();
+  readonly #failedAhead = new Map<string, FailureAhead>();
   readonly #expansions: LayerExpansions;
 
   constructor(
@@ -161,9 +168,10 @@ export class Images {
     const hasFallback = known !== undefined && !request.forcePull;
     const key = JSON.stringify([name, request.tenant]);
     const failedAhead = this.#failedAhead.get(key);
-    if (hasFallback && failedAhead && this.#clock.monotonicMs() < failedAhead.untilMs) {
-      request.notify(`${failedAhead.message}. The image that the node has is used`);
-      return known;
+    const hasJustFailed = failedAhead !== undefined && this.#clock.monotonicMs() < failedAhead.untilMs;
+    if (hasFallback && hasJustFailed && !failedAhead.spared.has(request.allocationId)) {
+      failedAhead.spared.add(request.allocationId);
+      return this.#fallBack(request, known, failedAhead.message);
     }
     const present = known ?? (await this.#idOf(request));
     if (known === undefined && present?.replace("sha256:", "").startsWith(image.replace("sha256:", "")))
@@ -176,8 +184,7 @@ export class Images {
         this.#noteFailureAhead(key, errorMessage(error));
       // A locally built image is in no registry, so use the local copy unless `force_pull` is set.
       if (!hasFallback) throw error;
-      request.notify(`${errorMessage(error)}. The image that the node has is used`);
-      return known;
+      return this.#fallBack(request, known, errorMessage(error));
     }
     const id = (await this.find(request))?.Id;
     if (id === undefined)
@@ -185,11 +192,18 @@ export class Images {
     return id;
   }
 
+  /** An image that was built or loaded on the node has no newer one in a registry. */
+  async #fallBack({ notify }: ImageRequest, id: string, failure: string): Promise<string> {
+    const doubt = (await this.#cleaner?.hasPulled(id)) ? OUTDATED_IMAGE_SUFFIX : "";
+    notify(`${failure}. The image that the node has is used${doubt}`);
+    return id;
+  }
+
   /** The old copy stops after this pull, so the new one must not wait for the same registry again. */
   #noteFailureAhead(key: string, message: string): void {
     const nowMs = this.#clock.monotonicMs();
     for (const [other, { untilMs }] of this.#failedAhead) if (untilMs <= nowMs) this.#failedAhead.delete(other);
-    this.#failedAhead.set(key, { message, untilMs: nowMs + FAILURE_AHEAD_MS });
+    this.#failedAhead.set(key, { message, untilMs: nowMs + FAILURE_AHEAD_MS, spared: new Set() });
   }
 
   async #idOf({ image, libpod }: ImageRequest): Promise<string | undefined> {

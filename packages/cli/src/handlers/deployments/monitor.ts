@@ -15,7 +15,7 @@ import { idText, nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { readThroughOutage } from "../../outage.js";
 import { byId, jobOf } from "../../request.js";
-import { awaitImages } from "../../waiting/images.js";
+import { awaitImages, judgeImages } from "../../waiting/images.js";
 import { awaitCopies, judgeRun, refusedPort, type Release, retryAdvice } from "../../waiting/jobs.js";
 import { awaitOldCopies } from "../../waiting/old-copies.js";
 import { isPortRefusal, startFailuresOf } from "../../waiting/start-failures.js";
@@ -93,7 +93,7 @@ const isHeldBack = ({ AwaitedJobs, JobID }: Evaluation): boolean =>
 export async function monitorRelease(
   invocation: Invocation,
   id: string,
-  copies?: Pick<Release, "group" | "checksPorts" | "asksForRetry">,
+  copies?: Pick<Release, "group" | "checksPorts" | "asksForRetry" | "wantsNewestImages">,
   endsEarly?: EarlyEnd,
 ): Promise<number> {
   const { api } = invocation;
@@ -120,7 +120,10 @@ export async function monitorRelease(
     const verdict = await awaitCopies(invocation, { ...release, needsTrial });
     // `job scale` waits for the surplus of its group by itself.
     const awaitsOld = verdict === DONE && copies.group === undefined;
-    return report(invocation, awaitsOld ? await awaitOldCopies(invocation, job) : verdict);
+    const outcome = awaitsOld ? await awaitOldCopies(invocation, job) : verdict;
+    if (outcome.code !== EXIT.done || !copies.wantsNewestImages) return report(invocation, outcome);
+    await report(invocation, outcome);
+    return report(invocation, await readThroughOutage(invocation, () => judgeImages(invocation, job)));
   }
   // A repeated command places nothing, so the outcome is that of the earlier run.
   const earlier = placed > 0 ? undefined : await readThroughOutage(invocation, () => api.find("getJob", byId(job)));

@@ -50,6 +50,7 @@ export async function runJob(invocation: Invocation): Promise<number> {
     action: "registration",
     job,
     asksForRetry: true,
+    wantsNewestImages: true,
     checksPorts: publishesStaticPort(job),
     awaitsCompletion: flags.switch("wait"),
   });
@@ -101,7 +102,7 @@ export const preserved = (flags: Invocation["flags"]): BodyOf<"planJob" | "regis
   Object.fromEntries(PRESERVING.filter(([name]) => flags.switch(name)).map(([, field]) => [field, true]));
 
 /** A successful change of a job. Scripts for Nomad's command line look for `Job ACTION successful`. */
-interface JobChange extends Pick<Release, "group" | "checksPorts" | "asksForRetry"> {
+interface JobChange extends Pick<Release, "group" | "checksPorts" | "asksForRetry" | "wantsNewestImages"> {
   readonly action?: "registration" | "start" | "scale";
   /** Given if the job may be periodic, or have several regions. */
   readonly job?: Pick<ApiJob, "ID" | "Periodic" | "Multiregion">;

@@ -212,3 +212,18 @@ export function describeAwaitedImages({ TaskGroup, NodeID, Failure }: AwaitedIma
   const wait = `group ${groupOnNode(TaskGroup, NodeID)} keeps its old version until the new images have been pulled`;
   return Failure === "" ? wait : `${wait}: ${Failure}`;
 }
+
+/** Ends the event of a task that starts with an image that its node has pulled earlier, because the pull has failed. */
+export const OUTDATED_IMAGE_SUFFIX = ", and may be outdated";
+
+/** That event's text for a task of the allocation, if none of its starts has got the newest image of its tag. */
+export function outdatedImageReason({ TaskStates }: AllocationFacts): string | undefined {
+  for (const { Events, Restarts } of Object.values(TaskStates ?? {})) {
+    const reasons = (Events ?? []).flatMap(({ DriverMessage: text }) =>
+      text?.endsWith(OUTDATED_IMAGE_SUFFIX) ? text : [],
+    );
+    // A task keeps only its last events, so after many restarts nothing is known about the first.
+    if (reasons.length > Restarts) return reasons.at(-1);
+  }
+  return undefined;
+}
