@@ -141,6 +141,7 @@ export {
   deploymentOf,
   lacksPromotion,
 } from "./rules/jobs/approved-versions.js";
+export type { UnreleasedGroups } from "./rules/jobs/rejected-versions.js";
 export { retriedCopies } from "./rules/jobs/retried-copies.js";
 export {
   absorbs,

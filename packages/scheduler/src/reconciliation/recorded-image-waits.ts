@@ -1,8 +1,9 @@
 // Reads the record that image-waits.ts writes into an evaluation.
-import { jobKey, type ReadView } from "@steppe/state";
+import { jobKey, type ReadView, type UnreleasedGroups } from "@steppe/state";
 import {
   AllocClientStatus,
   type AwaitedImages,
+  hasStarted,
   imageWaitRecordOf,
   type Job,
   JobType,
@@ -26,6 +27,22 @@ export function awaitedImagesOf(view: ReadView, job: Job): AwaitedImages[] {
     const present = own.filter((one) => !terminalStatus(one) && one.ClientStatus !== AllocClientStatus.unknown);
     return present.some((one) => !isOfVersion(one, job)) || !own.some((one) => isOfVersion(one, job));
   });
+}
+
+/**
+ * The field of a stop or a new count that names the groups which have yet to start a copy of the job's version, for
+ * lack of its images. While the old copies stay (not `endsCopies`), a pull that has not failed is left to finish.
+ */
+export function unreleasedField(
+  view: ReadView,
+  job: Job,
+  { endsCopies }: { endsCopies: boolean },
+): { unreleased?: UnreleasedGroups } {
+  const hasBegun = (name: string): boolean =>
+    copiesOf(view, job).some((one) => one.TaskGroup === name && isOfVersion(one, job) && hasStarted(one));
+  const waits = awaitedImagesOf(view, job).filter(({ TaskGroup }) => !hasBegun(TaskGroup));
+  if (!waits.some(({ Failure }) => endsCopies || Failure !== "")) return {};
+  return { unreleased: { jobModifyIndex: job.JobModifyIndex, names: waits.map(({ TaskGroup }) => TaskGroup) } };
 }
 
 export const mayAwaitImages = ({ Type, TaskGroups }: Job): boolean =>

@@ -1,4 +1,4 @@
-import { missingFeatures } from "@steppe/scheduler";
+import { missingFeatures, unreleasedField } from "@steppe/scheduler";
 import { EventLoopSlices, nowNs } from "@steppe/shared";
 import { jobKey, rememberedRuns, variableKey } from "@steppe/state";
 import {
@@ -146,6 +146,7 @@ export const jobHandlers = {
       evaluation,
       submitTimeNs: nowNs(context.clock),
       ...(globalStop && { globalStop }),
+      ...unreleasedField(context.state, job, { endsCopies: true }),
       ...submitterField(context, request),
     });
     if (globalStop) await stopInOtherRegions(context, request, globalStop);

@@ -2,6 +2,7 @@
 import { secretOf } from "@steppe/access";
 import { jobEvaluation } from "@steppe/leader";
 import type { ParsedRequest } from "@steppe/pipeline";
+import { unreleasedField } from "@steppe/scheduler";
 import type { ServerContext } from "@steppe/server-context";
 import { errorMessage, nowNs } from "@steppe/shared";
 import { changeKey, jobKey, jobKeyOf, type PayloadOf } from "@steppe/state";
@@ -70,6 +71,7 @@ export async function deregisterUnchanged(context: ServerContext, job: Job, purg
     evaluation: needsEvaluation(job) ? jobEvaluation(context, job, EvalTrigger.jobDeregister) : null,
     submitTimeNs: nowNs(context.clock),
     onlyAtIndex: job.JobModifyIndex,
+    ...unreleasedField(context.state, job, { endsCopies: true }),
   };
   await context.propose("jobDeregister", payload);
 }

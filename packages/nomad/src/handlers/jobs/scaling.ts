@@ -1,4 +1,4 @@
-import { copiesOf, findRegrouping, presentGroup } from "@steppe/scheduler";
+import { copiesOf, findRegrouping, presentGroup, unreleasedField } from "@steppe/scheduler";
 import { nowNs } from "@steppe/shared";
 import { deploymentOf, jobKey, type ReadView, unlimitedMemoryErrors } from "@steppe/state";
 import {
@@ -85,8 +85,12 @@ export const scalingHandlers = {
       evaluation,
       enforceIndex: input.EnforceIndex ? input.JobModifyIndex : null,
       submitTimeNs: timeNs,
+      ...(changes && unreleasedField(context.state, job, { endsCopies: Count === 0 })),
       ...submitterField(context, request),
     });
+    const reason = result.lacksImages
+      ? `Version ${job.Version} did not get its images`
+      : `The deployment of version ${job.Version} ${waiting || "has failed"}`;
     const data = {
       EvalID: evaluation?.ID ?? "",
       EvalCreateIndex: evaluation ? index : 0,
@@ -94,7 +98,7 @@ export const scalingHandlers = {
       Warnings:
         result.earlierVersion === undefined
           ? ""
-          : `The deployment of version ${job.Version} ${waiting || "has failed"}, so the job returns to version ${result.earlierVersion} with the new count${result.exceptions ?? ""}. To try the ${waiting ? "new" : "failed"} version again, run its job file.`,
+          : `${reason}, so the job returns to version ${result.earlierVersion} with the new count${result.exceptions ?? ""}. To try the ${waiting ? "new" : "failed"} version again, run its job file.`,
       ...readMeta(index),
     };
     return { data, index };

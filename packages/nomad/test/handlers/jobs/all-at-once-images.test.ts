@@ -13,6 +13,19 @@ afterEach(() => web.cluster.loops.stop());
 const ids = (): string[] => web.live().map(({ ID }) => ID);
 const pendingEvaluations = () =>
   [...web.cluster.server.state.scan("evaluations")].filter(({ Status }) => Status === "pending");
+const imageOf = ({ TaskGroups }): string => TaskGroups[0].Tasks[0].Config.image;
+
+async function stop() {
+  await web.ok("DELETE", "/v1/job/web");
+  await web.cluster.pass(2);
+  return await web.ok("GET", "/v1/job/web");
+}
+
+async function scale(Count: number) {
+  const response = await web.ok("POST", "/v1/job/web/scale", { Count, Target: { Group: "g" } });
+  await web.cluster.pass(2);
+  return response;
+}
 
 describe.each(["service", "system"])("a %s job with max_parallel = 0", (Type) => {
   const version = (image: string) => versionOf(image, { Update, Count: Type === "service" ? 2 : 1 }, { Type });
@@ -92,6 +105,41 @@ describe.each(["service", "system"])("a %s job with max_parallel = 0", (Type) =>
     expect([web.asked, web.images(), web.problems(), pendingEvaluations()]).toEqual([[], [], [], []]);
   });
 
+  test.each(["failed", "pulling"])("starts the old version after a stop, if the pull is %s", async (status) => {
+    await start();
+    web.statuses.all = status;
+    await web.release(version("app:2"));
+    const stopped = await stop();
+    expect(stopped.StatusDescription).toBe("version 1 did not get its images, so a start runs version 0");
+    await web.release({ ...stopped, Stop: false });
+    expect(web.images()).toEqual(OLD);
+  });
+
+  test.each(["failed", "pulling"])("runs the old version after a count of 0, if the pull is %s", async (status) => {
+    await start();
+    web.statuses.all = status;
+    await web.release(version("app:2"));
+    expect((await scale(0)).Warnings).toMatch(/^Version 1 did not get its images, so the job returns to version 0 /);
+    await scale(Type === "service" ? 2 : 1);
+    expect(web.images()).toEqual(OLD);
+  });
+
+  test("stops in the new version once that has been released", async () => {
+    await start();
+    await web.release(version("app:2"));
+    web.statuses.all = "present";
+    await web.cluster.pass(35);
+    expect(imageOf(await stop())).toBe("app:2");
+  });
+
+  test("stops in the new version with an entry of log version 8", async () => {
+    await start();
+    await web.release(version("app:2"));
+    const { server } = web.cluster;
+    server.context.propose = (name, payload) => Promise.resolve(server.apply(name, payload, 8));
+    expect(imageOf(await stop())).toBe("app:2");
+  });
+
   test("brings stopped copies back in their version", async () => {
     await start();
     await web.release(version("app:2"));
@@ -120,6 +168,25 @@ test("a service's added copies wait too, and one node with the images is enough 
   await web.cluster.pass(2);
   expect(web.images()).toEqual([...NEW, "app:2"]);
   expect(web.live().map(({ NodeID }) => NodeID)).toContain(puller);
+});
+
+test("a higher count leaves a pull to finish, and adds old copies after its failure", async () => {
+  web = await PullingCluster.start(versionOf("app:1", { Update, Count: 2 }), [A, B]);
+  web.statuses.all = "pulling";
+  await web.release(versionOf("app:2", { Update, Count: 2 }));
+  expect([(await scale(3)).Warnings, web.images()]).toEqual(["", OLD]);
+  web.statuses.all = "failed";
+  await web.cluster.pass(3);
+  expect([(await scale(4)).Warnings, web.images()]).toEqual([expect.stringContaining("version 0"), [...OLD, ...OLD]]);
+});
+
+test("a system job stops in the new version if that has started on a node", async () => {
+  const version = (image: string) => versionOf(image, { Update }, { Type: "system" });
+  web = await PullingCluster.start(version("app:1"), [A, B]);
+  web.statuses[A] = "present";
+  await web.release(version("app:2"));
+  await web.startCopies();
+  expect(imageOf(await stop())).toBe("app:2");
 });
 
 test("a node of a system job that cannot pull keeps its copy, and does not hold up the others", async () => {

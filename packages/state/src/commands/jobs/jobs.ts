@@ -23,7 +23,7 @@ import { requireImages } from "../../rules/images.js";
 import { recordApprovedVersions } from "../../rules/jobs/approved-versions.js";
 import { forgetChildRun, forgetRuns } from "../../rules/jobs/job-history.js";
 import { recordStop, requireNoPreparedJob, supersedePreparedJob } from "../../rules/jobs/multiregion.js";
-import { runningSpecification } from "../../rules/jobs/rejected-versions.js";
+import { runningSpecification, type UnreleasedGroups } from "../../rules/jobs/rejected-versions.js";
 import { retriedCopies } from "../../rules/jobs/retried-copies.js";
 import { changedSince, type LeaderDecision } from "../../rules/retention.js";
 import { passOnVolumeClaims } from "../../rules/volumes/claim-succession.js";
@@ -68,6 +68,7 @@ export interface JobDeregisterPayload extends Submitted {
   globalStop?: MultiregionChange;
   /** Do nothing unless the job has this JobModifyIndex and no prepared copy. */
   onlyAtIndex?: number;
+  unreleased?: UnreleasedGroups;
 }
 
 export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
@@ -206,8 +207,10 @@ export const jobDeregister = command<JobDeregisterPayload, JobWriteResult>({
     submitter: JOB_HISTORY_LOG_VERSION,
     globalStop: MULTIREGION_LOG_VERSION,
     onlyAtIndex: MULTIREGION_LOG_VERSION,
+    unreleased: 9,
   },
-  apply: (txn, { namespace, jobID, purge, evaluation, submitTimeNs, submitter, globalStop, onlyAtIndex }) => {
+  apply: (txn, payload) => {
+    const { namespace, jobID, purge, evaluation, submitTimeNs, submitter, globalStop, onlyAtIndex } = payload;
     const key = jobKey(namespace, jobID);
     const existing = txn.get("jobs", key);
     const nothing = { index: txn.index, jobModifyIndex: 0, evalCreateIndex: 0 };
@@ -227,10 +230,12 @@ export const jobDeregister = command<JobDeregisterPayload, JobWriteResult>({
         submission,
         earlierVersion,
         exceptions = "",
-      } = runningSpecification(txn, existing, { endsCopies: true });
+        lacksImages,
+      } = runningSpecification(txn, existing, { endsCopies: true, unreleased: payload.unreleased });
+      const reason = lacksImages ? "did not get its images" : "did not pass its deployment";
       const stopped = stoppedJob(job, txn.index, submitTimeNs);
       if (earlierVersion !== undefined)
-        stopped.StatusDescription = `version ${existing.Version} did not pass its deployment, so a start runs version ${earlierVersion}${exceptions}`;
+        stopped.StatusDescription = `version ${existing.Version} ${reason}, so a start runs version ${earlierVersion}${exceptions}`;
       putSubmitter(txn, putNextVersion(txn, stopped, submission, true), submitter);
     } else syncScalingPolicies(txn, existing, txn.put("jobs", stoppedJob(existing, txn.index, submitTimeNs)));
     if (evaluation) {

@@ -10,7 +10,7 @@ import {
 import { errors } from "../../errors.js";
 import { deploymentOf } from "../../rules/jobs/approved-versions.js";
 import { scalePreparedJob } from "../../rules/jobs/multiregion.js";
-import { runningSpecification } from "../../rules/jobs/rejected-versions.js";
+import { runningSpecification, type UnreleasedGroups } from "../../rules/jobs/rejected-versions.js";
 import { type Evaluation, type Job, jobKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
@@ -31,6 +31,7 @@ export interface JobScalePayload extends Submitted {
   evaluation: Evaluation | null;
   enforceIndex?: number | null;
   submitTimeNs: number;
+  unreleased?: UnreleasedGroups;
 }
 
 export interface JobScaleResult {
@@ -40,11 +41,13 @@ export interface JobScaleResult {
   earlierVersion?: number;
   /** See `RunningSpecification.exceptions`. */
   exceptions?: string;
+  /** See `RunningSpecification.lacksImages`. */
+  lacksImages?: true;
 }
 
 /** Changes the count of one group, which creates a new job version, and records a scaling event. */
 export const jobScale = command<JobScalePayload, JobScaleResult>({
-  fieldsSince: { submitter: JOB_HISTORY_LOG_VERSION },
+  fieldsSince: { submitter: JOB_HISTORY_LOG_VERSION, unreleased: 9 },
   apply: (txn, payload) => {
     const { namespace, jobID, group: name, count, event, evaluation, enforceIndex, submitTimeNs } = payload;
     const key = jobKey(namespace, jobID);
@@ -55,13 +58,14 @@ export const jobScale = command<JobScalePayload, JobScaleResult>({
     let written = job;
     let earlierVersion: number | undefined;
     let exceptions: string | undefined;
+    let lacksImages: true | undefined;
     if (count !== null) {
       const actsAlone = txn.uses("actAlone");
       const active = txn.byIndex("deployments", "byJob", key).filter(deploymentActive);
       // A rollout that merely waits for its turn is not given up, or an autoscaler would end most of them.
       if (active.some((one) => !(actsAlone && isHeldUpByRegion(one)))) throw errors.scalingBlocked();
-      const running = runningSpecification(txn, job, { endsCopies: count === 0 });
-      ({ earlierVersion, exceptions } = running);
+      const running = runningSpecification(txn, job, { endsCopies: count === 0, unreleased: payload.unreleased });
+      ({ earlierVersion, exceptions, lacksImages } = running);
       if (!findGroup(running.job, name)) throw errors.rejectedGroup({ group: name });
       // The handler has checked the limits of the current version.
       const { Min: min = count, Max: max = count } = findGroup(running.job, name)?.Scaling ?? {};
@@ -85,6 +89,7 @@ export const jobScale = command<JobScalePayload, JobScaleResult>({
       jobModifyIndex: written.JobModifyIndex,
       ...(earlierVersion !== undefined && { earlierVersion }),
       ...(exceptions && { exceptions }),
+      ...(lacksImages && { lacksImages }),
     };
   },
 });

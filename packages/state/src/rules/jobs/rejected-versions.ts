@@ -40,6 +40,17 @@ export interface RunningSpecification {
   readonly earlierVersion?: number;
   /** How `job` differs from that version, as a clause to append to a sentence. Empty if it does not. */
   readonly exceptions?: string;
+  /** Set if the current version is left behind only because no node has got its images. */
+  readonly lacksImages?: true;
+}
+
+/**
+ * The groups of a version that has no deployment for them, and has started no copy because it waits for its images.
+ * The leader names them in the command: the record is in an evaluation, and an older server may have stored it in part.
+ */
+export interface UnreleasedGroups {
+  readonly jobModifyIndex: number;
+  readonly names: readonly string[];
 }
 
 /**
@@ -47,11 +58,12 @@ export interface RunningSpecification {
  * deployment has failed, is paused or is not proven yet, it would roll that out although nobody has asked for it. So
  * a group whose old copies still run is taken from their version. A group with storage that has only the new version
  * keeps it, because its data may no longer suit the old program. `endsCopies`: a group will start afresh afterwards.
+ * The `unreleased` groups are treated like those of a failed deployment.
  */
 export function runningSpecification(
   txn: Txn,
   current: Job,
-  { endsCopies }: { endsCopies: boolean },
+  { endsCopies, unreleased }: { endsCopies: boolean; unreleased: UnreleasedGroups | undefined },
 ): RunningSpecification {
   const submissionOf = ({ Namespace, ID, Version }: Job) =>
     txn.get("jobSubmissions", versionKey(Namespace, ID, Version));
@@ -61,6 +73,8 @@ export function runningSpecification(
   const earlier = txn.uses("keepApproved") ? versionsStillRunning(txn, current) : new Map<string, Job>();
   const waiting = endsCopies && txn.uses("awaitCanaries") ? servicesBeforeCanaries(txn, current) : [];
   for (const [name, version] of approvedVersionsOf(txn, current, waiting)) earlier.set(name, version);
+  const isRejected = earlier.size > 0;
+  for (const [name, version] of versionsBeforeImages(txn, current, unreleased)) earlier.set(name, version);
   const newest = [...earlier.values()].sort((a, b) => a.Version - b.Version).at(-1);
   if (!newest) return unchanged;
   const isCorrected = txn.uses("holdUnproven");
@@ -87,6 +101,7 @@ export function runningSpecification(
     submission: isOneVersion ? submissionOf(newest) : undefined,
     earlierVersion: newest.Version,
     exceptions: isCorrected ? exceptionsTo(newest, versions) : "",
+    ...(!isRejected && { lacksImages: true }),
   };
 }
 
@@ -163,10 +178,7 @@ function versionsStillRunning(txn: Txn, job: Job): Map<string, Job> {
   const deployment = job.Stop ? undefined : deploymentOf(txn, job);
   if (!deployment) return job.Stop ? versions : versionsBeforeCanaries(txn, job);
   const awaitsTurn = deployment.Status === DeploymentStatus.pending && txn.uses("actAlone");
-  const old = txn
-    .byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))
-    .filter((alloc) => alloc.Job.CreateIndex === job.CreateIndex && alloc.Job.Version < job.Version && isCopy(alloc))
-    .sort((a, b) => a.Job.Version - b.Job.Version);
+  const old = oldCopies(txn, job);
   const groupOf = presentNamesIn(txn, job);
   // With a lower count, all new copies can become healthy after the failure, while old ones still stand in.
   const hasStandIn = (name: string): boolean =>
@@ -236,6 +248,19 @@ function servicesBeforeCanaries(txn: Txn, job: Job): TaskGroup[] {
   return groups.filter((group) => !begun.has(group.Name) && !isKnown(group));
 }
 
+/** By group name: the version that serves on while the job's version waits for its images outside a deployment. */
+function versionsBeforeImages(txn: Txn, job: Job, unreleased: UnreleasedGroups | undefined): Map<string, Job> {
+  const versions = new Map<string, Job>();
+  if (unreleased?.jobModifyIndex !== job.JobModifyIndex) return versions;
+  const groupOf = presentNamesIn(txn, job);
+  const old = oldCopies(txn, job);
+  for (const name of unreleased.names) {
+    const version = approvedVersion(txn, job, name) ?? old.find((alloc) => groupOf(alloc) === name)?.Job;
+    if (version) versions.set(name, version);
+  }
+  return versions;
+}
+
 const hasCanaries = ({ Count, Update }: TaskGroup): boolean =>
   Count > 0 && (Update?.Canary ?? 0) > 0 && (Update?.MaxParallel ?? 0) > 0;
 
@@ -278,3 +303,10 @@ function isHeldBack(deployment: Deployment, group: DeploymentState | undefined):
 /** Whether the allocation is a copy that runs, or one that only lacks a node or waits to be rescheduled. */
 const isCopy = (alloc: Allocation): boolean =>
   !isCanary(alloc) && (!terminalStatus(alloc) || lacksReplacement(alloc) || awaitsReschedule(alloc));
+
+/** The copies of earlier versions, the oldest version first. */
+const oldCopies = (txn: Txn, job: Job): Allocation[] =>
+  txn
+    .byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))
+    .filter((alloc) => alloc.Job.CreateIndex === job.CreateIndex && alloc.Job.Version < job.Version && isCopy(alloc))
+    .sort((a, b) => a.Job.Version - b.Job.Version);
