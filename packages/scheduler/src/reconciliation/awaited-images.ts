@@ -1,5 +1,5 @@
 // A release stops the copies that nothing makes up for only when a node has the images of their replacements:
-// - in a rolling update of a service, the group's last serving copy;
+// - in a rolling update of a service, the group's last serving copy, beside which no copy is added either;
 // - in a system job, the copy of each node, until that node has the images;
 // - in a service with `max_parallel = 0`, all copies, until the node of one replacement has the images.
 import { versionKey } from "@steppe/state";
@@ -21,6 +21,7 @@ import {
   type Task,
   TASK_PULL_FEATURE,
   type TaskGroup,
+  terminalStatus,
   waitsForEngine,
 } from "@steppe/structs";
 
@@ -31,6 +32,7 @@ import { isOfVersion } from "./classification.js";
 import { usesDeployments } from "./deployments.js";
 import type { Placement } from "./reconciler.js";
 import { presentGroup } from "./renamed-copies.js";
+import { needsReplacement } from "./task-changes.js";
 
 /** After failures on this many nodes, the image is taken to be out of reach of all. */
 const FAILED_NODES_MAX = 3;
@@ -81,7 +83,8 @@ export function imageSearchOf(
       const status = pulls.find(({ nodeID }) => nodeID === node.ID)?.status;
       if (status === "ready" || !tasks.every((task) => canPullAhead(node, task))) return undefined;
       if (job.Type === JobType.service)
-        if (isRolling ? hasServingCopy(run, group, leaving) : hasSwitched(run, job, group)) return undefined;
+        if (isRolling ? hasServingCopy(run, group, [previous, ...leaving]) : hasSwitched(run, job, group))
+          return undefined;
       return {
         deploymentID,
         job,
@@ -116,6 +119,16 @@ export function inPullOrder(
   const cannotWait = ({ cause, previous }: Placement): boolean =>
     cause === "update" && previous !== null && !mayServeAgain(run, previous);
   return [...placements.filter((one) => !cannotWait(one)), ...placements.filter(cannotWait)];
+}
+
+/**
+ * The group's only copy, if a rolling update has yet to replace it. The first added copy then waits for the images as
+ * the replacement would. Otherwise it would take the replacement's turn, and hide a mistyped tag until the deadline.
+ */
+export function onlyOutdatedCopy(run: EvaluationRun, job: Job, group: TaskGroup): Allocation | undefined {
+  if (!usesDeployments(job, group) || pulledTasks(run, job, group).length === 0) return undefined;
+  const [only, other] = run.allocs.filter((one) => presentGroup(one) === group.Name && !terminalStatus(one));
+  return only && !other && !run.usage.stops(only) && needsReplacement(only.Job, job, group.Name) ? only : undefined;
 }
 
 /** Whether a service's group with `max_parallel = 0` gets no copy of the new version, because one update waits. */
@@ -194,7 +207,7 @@ function mayProvideImage({ Lifecycle, Driver, Config, VolumeMounts }: Task): boo
   return Driver === "raw_exec" || /(docker|podman)\.sock/.test(mounts);
 }
 
-/** Whether a copy serves after the plan so far, which has released the one that is being replaced. */
+/** Whether a copy other than those that are `leaving` serves after the plan so far. */
 const hasServingCopy = ({ view, allocs, usage }: EvaluationRun, group: TaskGroup, leaving: readonly Allocation[]) =>
   allocs.some(
     (one) =>

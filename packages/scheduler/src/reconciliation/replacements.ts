@@ -9,7 +9,7 @@ import {
   terminalStatus,
 } from "@steppe/structs";
 import { allocationName } from "./allocation-row.js";
-import { holdsAllCopies, imageSearchOf, inPullOrder, nodeWithOldImages } from "./awaited-images.js";
+import { holdsAllCopies, imageSearchOf, inPullOrder, nodeWithOldImages, onlyOutdatedCopy } from "./awaited-images.js";
 import { usesDeployments } from "./deployments.js";
 import { awaitedDiskNode } from "./disk-wait.js";
 import { type EvaluationRun, isChoice } from "../evaluation-run.js";
@@ -44,12 +44,14 @@ export function* placeAll(
     ...run.volumes.csi.indexesWithOwnVolume(job.Namespace, group),
   ];
   const lastClaimed = withOwnVolume.reduce((last, index) => Math.max(last, index), -1);
+  const only = missing > 0 ? onlyOutdatedCopy(run, job, group) : undefined;
   for (let left = missing, index = -1; left > 0; left--) {
+    if (only && run.awaitedPulls.some(({ allocID }) => allocID === only.ID)) return;
     if (index >= lastClaimed && run.coalesceFailures(group, left)) return;
     if (run.batchIsFull) return run.deferToNextBatch(group, left);
     const placement = nextMissing();
     index = nameIndex({ Name: placement.name });
-    yield* placeOne(run, job, group, placement, run.standIns);
+    yield* placeOne(run, job, group, placement, run.standIns, left === missing ? only : undefined);
     if (left % PLACEMENTS_PER_SLICE === 0) yield;
   }
 }
@@ -64,13 +66,17 @@ export function queueBlockedGroup(run: EvaluationRun, group: TaskGroup, { placem
     if (previous && cause === "migrate") run.builder.stop({ alloc: previous, reason: StopReason.migrating });
 }
 
-/** Places one allocation. A running predecessor is stopped only if a node was found, unless it is migrating. */
+/**
+ * Places one allocation. A running predecessor is stopped only if a node was found, unless it is migrating. An added
+ * copy waits for the images as the replacement of `joined` would.
+ */
 function* placeOne(
   run: EvaluationRun,
   newest: Job,
   newestGroup: TaskGroup,
   placement: Placement,
   surplus: Allocation[],
+  joined?: Allocation,
 ): Generator<void, void> {
   const { previous, cause, job = newest } = placement;
   const group = job === newest ? newestGroup : run.groupIn(job, newestGroup);
@@ -89,20 +95,16 @@ function* placeOne(
     previous !== null && FREES_RESOURCES.has(cause) && previous.ClientStatus !== "failed" && !startsFirst;
   // A drain has a deadline, so its allocations stop even if no replacement fits. An update or a rebalance waits.
   const previousMustStop = takesOverResources && cause === "migrate" && targetNodeID === "";
-  const uses = groupVolumeUses(group, index);
-  const claim = uses.map((use) => run.volumes.claim(group, index, use)).find((each) => each !== undefined);
   // An allocation that waits for the node of its own volume must not block the rest of the group.
-  const hasOwnVolume =
-    claim !== undefined ||
-    (previous !== null && uses.some(({ request }) => request.PerAlloc)) ||
-    run.volumes.csi.hasOwnVolume(job.Namespace, group, index);
+  const { claim, hasOwnVolume } = volumesOf(run, job, group, index, previous);
   if (!hasOwnVolume && run.coalesceFailures(group, 1)) {
     if (previousMustStop) run.builder.stop({ alloc: previous, reason: StopReason.migrating });
     return;
   }
   if (job !== newest) yield* run.loadNodes(job);
   if (takesOverResources) run.release(previous);
-  const search = previous && cause === "update" ? imageSearchOf(run, job, group, previous) : undefined;
+  const outdated = cause === "update" ? previous : job === newest && joined;
+  const search = outdated ? imageSearchOf(run, job, group, outdated) : undefined;
   const penalized = previous && reschedules(placement) ? penalizedNodes(previous) : (search?.failed ?? NO_PENALTY);
   const peers = placement.canary ? otherCanaries(run, job, group, previous) : undefined;
   const requiredNodeID = claim?.NodeID ?? targetNodeID;
@@ -136,6 +138,17 @@ function* placeOne(
   const [id, canary] = [run.context.random.uuid(), placement.canary ?? false];
   run.place(job, { id, name, group, deploymentID, canary, previous, rescheduleTracker }, outcome);
   if (!startsFirst) stopPredecessor(run, group, placement);
+}
+
+/** The claim that ties the copy to a node, and whether it has a volume that the group's other copies do not use. */
+function volumesOf(run: EvaluationRun, job: Job, group: TaskGroup, index: number, previous: Allocation | null) {
+  const uses = groupVolumeUses(group, index);
+  const claim = uses.map((use) => run.volumes.claim(group, index, use)).find((each) => each !== undefined);
+  const hasOwnVolume =
+    claim !== undefined ||
+    (previous !== null && uses.some(({ request }) => request.PerAlloc)) ||
+    run.volumes.csi.hasOwnVolume(job.Namespace, group, index);
+  return { claim, hasOwnVolume };
 }
 
 function stopPredecessor(run: EvaluationRun, group: TaskGroup, { previous, cause }: Placement): void {

@@ -275,3 +275,32 @@ test.each([
   await cluster.pass(15);
   expect(cluster.live("web")).toMatchObject([{ NodeID: A, PreviousAllocation: old.ID, Job: { Version: 0 } }]);
 });
+
+test.each([1, 3])(
+  "with a higher count and max_parallel = %i, a failed pull fails the deployment",
+  async (MaxParallel) => {
+    await start();
+    await join(B);
+    await release(version("app:2", { Count: 3, Update: { MaxParallel } }));
+    expect([images(), await deployment()]).toMatchObject([["app:1"], { Status: "failed", StatusDescription: FAILURE }]);
+  },
+);
+
+test("a copy that joins the only one is placed on the node that has pulled", async () => {
+  await start();
+  await join(B);
+  statuses = { [A]: "pulling", [B]: "pulling" };
+  await release(version("app:2", { Count: 2 }));
+  expect([images(), (await deployment()).StatusDescription]).toEqual([["app:1"], expect.stringContaining(WAIT)]);
+  const [{ node }] = pulls;
+  statuses[node] = "present";
+  await cluster.pass(2);
+  expect(cluster.live("web").filter(({ Job }) => Job.Version === 1)).toMatchObject([{ NodeID: node }]);
+  expect(images().sort()).toEqual(["app:1", "app:2"]);
+});
+
+test("a higher count alone pulls nothing ahead", async () => {
+  await start();
+  await release(version("app:1", { Count: 2 }));
+  expect([images(), pulls]).toEqual([["app:1", "app:1"], []]);
+});
