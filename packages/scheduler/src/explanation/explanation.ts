@@ -126,10 +126,8 @@ export function* explain(
   const shared = { ...context, cache: context.cache ?? new SchedulerCache() };
   const run = new EvaluationRun(overlay, evaluation, shared);
   const { plan } = yield* scheduleRun(run);
-  const placed = new Map<string, number>();
-  for (const alloc of [...(plan?.placed.values() ?? [])].flat()) {
-    if (!view.get("allocations", alloc.ID)) placed.set(alloc.TaskGroup, (placed.get(alloc.TaskGroup) ?? 0) + 1);
-  }
+  const added = [...(plan?.placed.values() ?? [])].flat().filter(({ ID }) => !view.get("allocations", ID));
+  const placed = Map.groupBy(added, ({ TaskGroup }) => TaskGroup);
   const groups: GroupExplanation[] = [];
   const isOnEveryNode = job.Type === JobType.system || job.Type === JobType.sysbatch;
   if (!wanted.Stop) yield* run.loadNodes();
@@ -140,7 +138,9 @@ export function* explain(
     const survey = namesNodes ? whole : withoutNodes(whole);
     const live = run.allocs.filter((alloc) => presentGroup(alloc) === group.Name && !terminalStatus(alloc));
     const running = live.filter(isFullyRunning).length;
-    const placeable = placed.get(group.Name) ?? 0;
+    const placeable = placed.get(group.Name) ?? [];
+    // An outdated copy and its replacement are on the same node, and count once.
+    const nodeIDs = new Set([...live, ...placeable].map(({ NodeID }) => NodeID));
     const missing = run.queued[group.Name] ?? 0;
     const awaits = run.awaitedJobs(wanted, group);
     const quota = run.quotaFailure(group);
@@ -148,10 +148,10 @@ export function* explain(
       missing > 0 && awaits.length === 0 && !quota ? changeIdeas(wanted, group, missing, survey.NearestMisses) : [];
     groups.push({
       Name: group.Name,
-      Desired: isOnEveryNode ? live.length + placeable + missing : group.Count,
+      Desired: isOnEveryNode ? nodeIDs.size + missing : group.Count,
       Running: running,
       Pending: live.length - running,
-      Placeable: placeable,
+      Placeable: placeable.length,
       Missing: missing,
       Awaits: awaits,
       Quota: quota,
