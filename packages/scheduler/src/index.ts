@@ -26,6 +26,7 @@ export {
   isAbandonedBy,
   ownReschedulePolicy,
   rescheduleDecision,
+  retriesImages,
 } from "./reconciliation/reschedule.js";
 export { isSameProject, projectJobsIn } from "./project-jobs.js";
 export { canRunOn, planRebalance, reasonToStay, REBALANCE_MOVES_MAX } from "./rebalance.js";

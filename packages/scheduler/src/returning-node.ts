@@ -21,6 +21,7 @@ import { groupThatWants, isLastResort, mayRestartBesideReplacement, mayServeUnti
 import { GroupFeasibility } from "./nodes/feasibility.js";
 import { QuotaBudget, quotaOf } from "./nodes/quotas.js";
 import { outageIndex, wasDrainedInOutage } from "./outages.js";
+import { staysForImages } from "./reconciliation/awaited-images.js";
 import { isOfVersion } from "./reconciliation/classification.js";
 import { stopsOnClient, survivesDisconnect } from "./reconciliation/disconnection.js";
 import { hasSlot } from "./reconciliation/displaced-copies.js";
@@ -43,7 +44,8 @@ export function lostWithNode(view: ReadView, node: Node): Allocation[] {
  * The lost allocations that a returning node keeps: those that the job still wants there, and whose replacements have
  * not started, or have failed. The job's next evaluation stops such a replacement. A copy without data that has been
  * getting calls is also kept while its replacement does not serve, on a drained node too: see `resolveReconnects`.
- * So is one with `start_first` that has been healthy, although its machine has shut down.
+ * So is one with `start_first` that has been healthy, although its machine has shut down. The outdated copy of a system
+ * job is kept too, because nothing else serves on its node until that has the new images.
  *
  * @param described the node as its agent describes it now
  */
@@ -77,7 +79,8 @@ export function keptByReturningNode(view: ReadView, node: Node, described: Node)
       const canOverlap = mayRestart || (mayServeUntilReplaced(alloc) && isLastResort(view, alloc));
       if (isDrained && !(canOverlap && hasReplacement(alloc))) return false;
       if (!canOverlap && alloc.DesiredTransition?.Migrate === true) return false;
-      if (!canOverlap && needsReplacement(alloc.Job, job, alloc.TaskGroup)) return false;
+      const mayBeOutdated = canOverlap || staysForImages(job, alloc, described);
+      if (!mayBeOutdated && needsReplacement(alloc.Job, job, alloc.TaskGroup)) return false;
       if (successors(alloc).some(canOverlap ? serves : hasTakenOver)) return false;
       return isCanary(alloc) || !(canOverlap ? serving : running).has(alloc.TaskGroup);
     };

@@ -32,7 +32,7 @@ import { diskHolders } from "./reconciliation/disk-holders.js";
 import { evaluateAgain } from "./reconciliation/follow-ups.js";
 import { recordImageWaits } from "./reconciliation/image-waits.js";
 import { noUpdates } from "./reconciliation/reconciler.js";
-import { nextTracker, systemEvictionPolicy } from "./reconciliation/reschedule.js";
+import { nextTracker, systemReturnPolicy } from "./reconciliation/reschedule.js";
 import { withoutNeedlessCanaries } from "./reconciliation/reverts.js";
 import { holdDependencies } from "./reconciliation/stop-order.js";
 import { StopReason } from "./reconciliation/stop-reasons.js";
@@ -433,7 +433,7 @@ function placeOn(
     updates.Ignore++;
     return;
   }
-  const policy = previous && systemEvictionPolicy(previous);
+  const policy = previous && systemReturnPolicy(previous);
   run.place(
     job,
     {

@@ -12,6 +12,7 @@ import {
   findGroup,
   hasNodeFeature,
   hasStarted,
+  isCanary,
   isUnresponsiveNode,
   type Job,
   JobType,
@@ -176,10 +177,21 @@ export function nodeWithOldImages(
 }
 
 /** The tasks whose images an update pulls ahead. The command of a Compose release has pulled already. */
-function pulledTasks({ context }: EvaluationRun, job: Job, group: TaskGroup): Task[] {
+function tasksToPull(job: Job, group: TaskGroup): Task[] {
   const isReleased = job.Type === JobType.service || job.Type === JobType.system;
-  if (!context.pullsFor || !isReleased || job.Meta?.[PROJECT_META] !== undefined) return [];
+  if (!isReleased || job.Meta?.[PROJECT_META] !== undefined) return [];
   return group.Tasks.some(mayProvideImage) ? [] : group.Tasks.filter(({ Driver }) => runsContainers(Driver));
+}
+
+const pulledTasks = ({ context }: EvaluationRun, job: Job, group: TaskGroup): Task[] =>
+  context.pullsFor ? tasksToPull(job, group) : [];
+
+/** Whether the outdated copy of a system job would stay on the node until that has the images of the job's version. */
+export function staysForImages(job: Job, alloc: Allocation, node: Node): boolean {
+  const group = findGroup(job, alloc.TaskGroup);
+  if (job.Type !== JobType.system || !group || isCanary(alloc) || !hasStarted(alloc)) return false;
+  const tasks = tasksToPull(job, group);
+  return tasks.length > 0 && tasks.every((task) => canPullAhead(node, task));
 }
 
 /**

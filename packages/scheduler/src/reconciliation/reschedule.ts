@@ -5,6 +5,7 @@ import {
   type Deployment,
   DeploymentStatus,
   disconnectPolicy,
+  failedForImages,
   findGroup,
   JobType,
   type RescheduleEvent,
@@ -29,6 +30,13 @@ const SYSTEM_EVICTION_POLICY: ReschedulePolicy = {
   DelayFunction: "constant",
   MaxDelay: 0,
 };
+/** Nothing tells the servers that a registry is back, so a system job's copy without its image is tried without end. */
+const SYSTEM_IMAGE_POLICY: ReschedulePolicy = {
+  ...SYSTEM_EVICTION_POLICY,
+  Delay: 30e9,
+  DelayFunction: "exponential",
+  MaxDelay: 300e9,
+};
 
 export type RescheduleDecision =
   { readonly kind: "never" } | { readonly kind: "now" } | { readonly kind: "later"; readonly atMs: number };
@@ -44,7 +52,7 @@ export function rescheduleDecision(
   evalID: string,
 ): RescheduleDecision {
   if (alloc.DesiredTransition?.ForceReschedule) return { kind: "now" };
-  const atMs = rescheduleAtMs(alloc, systemEvictionPolicy(alloc) ?? policy, failureTimeMs(alloc));
+  const atMs = rescheduleAtMs(alloc, systemReturnPolicy(alloc) ?? policy, failureTimeMs(alloc));
   if (atMs === Infinity) return { kind: "never" };
   return alloc.FollowupEvalID === evalID || isDue(atMs, nowMs) ? { kind: "now" } : { kind: "later", atMs };
 }
@@ -63,11 +71,22 @@ export function isAbandonedBy(deployment: Deployment | undefined, alloc: Allocat
   );
 }
 
-/** The policy under which a system allocation that has filled its node's disk returns. Null for any other. */
-export const systemEvictionPolicy = (alloc: Allocation): ReschedulePolicy | null =>
-  alloc.Job.Type === JobType.system && wasEvicted(Object.values(alloc.TaskStates ?? {}))
-    ? SYSTEM_EVICTION_POLICY
-    : null;
+/** The policy under which a failed copy of a system job returns by itself. Null for any other allocation. */
+export function systemReturnPolicy(alloc: Allocation): ReschedulePolicy | null {
+  if (alloc.Job.Type === JobType.system && wasEvicted(Object.values(alloc.TaskStates ?? {})))
+    return SYSTEM_EVICTION_POLICY;
+  return retriesImages(alloc) ? SYSTEM_IMAGE_POLICY : null;
+}
+
+/**
+ * Whether a copy of a system job has failed only for its images, and is tried again. One that has not passed its
+ * deployment fails that deployment instead, which reports a mistyped tag at once.
+ */
+export function retriesImages({ Job, TaskStates, DeploymentID, DeploymentStatus: verdict }: Allocation): boolean {
+  if (Job.Type !== JobType.system || (DeploymentID && verdict?.Healthy !== true)) return false;
+  const states = Object.values(TaskStates ?? {});
+  return !wasEvicted(states) && failedForImages(states);
+}
 
 export const isDue = (atMs: number, nowMs: number): boolean => atMs - nowMs <= RESCHEDULE_WINDOW_MS;
 

@@ -18,7 +18,7 @@ import { inPoolAndDatacenters, poolsClosedTo } from "../nodes/node-set.js";
 import { applyDisconnects } from "./allocation-changes.js";
 import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classification.js";
 import { FollowUps } from "./follow-ups.js";
-import { systemEvictionPolicy } from "./reschedule.js";
+import { retriesImages, systemReturnPolicy } from "./reschedule.js";
 import { StopReason } from "./stop-reasons.js";
 import { needsReplacement } from "./task-changes.js";
 
@@ -77,19 +77,21 @@ export function sortSystemAllocations(run: EvaluationRun, input: SystemGroup): S
   if (job.Type === JobType.sysbatch)
     for (const alloc of [...lists.migrating, ...input.allocs.filter(wasInterrupted)])
       if (isOfVersion(alloc, job)) taken.add(alloc.NodeID);
-  awaitEvictionDelays(run, input, taken);
+  awaitReturnDelays(run, input, taken);
   updates.Ignore += sorted.current.length;
   updates.InPlaceUpdate = sorted.inPlace.length;
   return sorted;
 }
 
-/** Keeps a version off the nodes whose disks it has just filled, and requests an evaluation for its return. */
-function awaitEvictionDelays(run: EvaluationRun, { job, lists }: SystemGroup, taken: Set<string>): void {
+/** Keeps a version off the nodes where it has just filled the disk or lacked an image, and plans its return. */
+function awaitReturnDelays(run: EvaluationRun, { job, lists }: SystemGroup, taken: Set<string>): void {
   const followUps = new FollowUps(run);
   for (const { alloc, atMs } of lists.later) {
     // An old version that was placed while the new one is held back must wait too.
     const hasNewVersion = !isOfVersion(alloc, job) && job.JobModifyIndex > alloc.CreateIndex;
-    if (!systemEvictionPolicy(alloc) || hasNewVersion || !run.view.get("nodes", alloc.NodeID)) continue;
+    if (!systemReturnPolicy(alloc) || hasNewVersion || !run.view.get("nodes", alloc.NodeID)) continue;
+    // A user's `job run` or `job eval` pulls again at once.
+    if (retriesImages(alloc) && run.evaluation.TriggeredBy === EvalTrigger.jobRegister) continue;
     taken.add(alloc.NodeID);
     followUps.request(alloc, atMs, EvalTrigger.allocReschedule);
   }

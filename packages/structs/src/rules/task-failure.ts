@@ -57,9 +57,16 @@ export function failureIn({ Events }: TaskState): TaskEvent | undefined {
 /** The beginnings of the drivers' errors `imageFailed` and `noRoomForImage`, which all releases of the node report. */
 const IMAGE_ERROR = /^(Failed to pull|No room for) `/;
 
+const hasImageError = (state: TaskState): boolean => IMAGE_ERROR.test(failureIn(state)?.DriverError ?? "");
+
+/** Whether tasks have failed, and each because its node could not get its image. With `force_pull` it may have run. */
+export function failedForImages(states: readonly TaskState[]): boolean {
+  const failed = states.filter(({ Failed }) => Failed);
+  return failed.length > 0 && failed.every(hasImageError);
+}
+
 /** Whether the task has never run, because its node could not get its image. That says nothing about its program. */
-export const lacksImage = (state: TaskState): boolean =>
-  !state.StartedAt && IMAGE_ERROR.test(failureIn(state)?.DriverError ?? "");
+export const lacksImage = (state: TaskState): boolean => !state.StartedAt && hasImageError(state);
 
 /** For each of a task's events, whether it is a failure. A node decides their number, so the time must stay linear. */
 export function markFailures(events: readonly TaskEvent[]): boolean[] {

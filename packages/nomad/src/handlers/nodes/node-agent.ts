@@ -38,7 +38,7 @@ import {
   requiredLogVersion,
   restoredAt,
 } from "@steppe/peers";
-import { stopsOnClient, wasStoppedOnClient } from "@steppe/scheduler";
+import { retriesImages, stopsOnClient, wasStoppedOnClient } from "@steppe/scheduler";
 import { jobKeyOf } from "@steppe/state";
 
 import { limitEnvQuoting, type ServerContext } from "@steppe/server-context";
@@ -360,7 +360,8 @@ function needsReplacing(alloc: Allocation, { ClientStatus: status, TaskStates }:
     return alloc.Job.Type === JobType.service || alloc.Job.Type === JobType.system;
   }
   if (status !== AllocClientStatus.failed) return false;
-  return group?.ReschedulePolicy !== null || wasEvicted(Object.values(TaskStates ?? {}));
+  if (group?.ReschedulePolicy !== null) return true;
+  return wasEvicted(Object.values(TaskStates ?? {})) || retriesImages({ ...alloc, TaskStates });
 }
 
 /** Whether an allocation still runs although a restored snapshot has it as ended. */

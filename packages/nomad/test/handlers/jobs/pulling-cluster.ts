@@ -57,6 +57,18 @@ export class PullingCluster {
     await this.cluster.pass(2);
   }
 
+  /** Reports that the copy has used up its restarts with this error of its driver. */
+  async fail(alloc, DriverError = "Failed to pull `app`: connection refused", state = {}): Promise<void> {
+    const FinishedAt = new Date(this.cluster.clock.nowMs()).toISOString();
+    const Events = [
+      { Type: "Driver Failure", DriverError },
+      { Type: "Not Restarting", FailsTask: true },
+    ];
+    const TaskStates = { t: { State: "dead", Failed: true, FinishedAt, Events, ...state } };
+    const verdict = alloc.DeploymentID && !alloc.DeploymentStatus ? { DeploymentStatus: { Healthy: false } } : {};
+    await this.cluster.report(alloc, "failed", { TaskStates, ...verdict });
+  }
+
   async release(job: object, seconds = 3): Promise<void> {
     await this.cluster.register(job);
     await this.cluster.pass(seconds);

@@ -165,6 +165,96 @@ test("a node that has missed the deployment keeps its copy until it has the imag
   expect(web.images()).toEqual(["app:2", "app:2"]);
 });
 
+test.each([
+  ["still serves", "running", {}],
+  ["starts again after a power cut", "pending", {}],
+  ["has max_parallel = 0", "running", { Update: { MaxParallel: 0 } }],
+])("a node that was down during the release keeps a copy that %s until it has the images", async (_, status, group) => {
+  await start([A, B], group);
+  const [, old] = web.live();
+  web.cluster.cutOff(B);
+  await web.cluster.secondsUntil(B, "down");
+  web.statuses[A] = "present";
+  await web.release(version("app:2", group));
+  await web.startCopies();
+  await web.ok("PUT", "/v1/system/gc");
+  expect(web.images()).toEqual(["app:2"]);
+  web.cluster.reconnect(B);
+  await web.cluster.pass(1);
+  await web.cluster.report(old, status, { TaskStates: { t: { ...old.TaskStates.t, State: status } } });
+  await web.cluster.pass(5);
+  expect([web.images(), ids()[1]]).toEqual([["app:2", "app:1"], old.ID]);
+  expect(await web.notes()).toContain("on node bbbbbbbb keeps its old version");
+  web.statuses[B] = "present";
+  await web.cluster.pass(35);
+  expect(web.images()).toEqual(["app:2", "app:2"]);
+});
+
+/** Runs the job on A, and returns the copy of B, which joins after the deployment. */
+async function joinedCopy() {
+  await start([A]);
+  await web.join(B);
+  await web.cluster.pass(1);
+  return web.live()[1];
+}
+
+async function secondsUntilCopies(count: number): Promise<number> {
+  let seconds = 0;
+  for (; ids().length < count && seconds < 400; seconds++) await web.cluster.pass(1);
+  return seconds;
+}
+
+test("a copy that has failed for its image is tried again at growing intervals, also by a new leader", async () => {
+  await joinedCopy();
+  for (const delay of [30, 60, 120, 240, 300, 300]) {
+    await web.fail(web.live()[1]);
+    await web.cluster.pass(2);
+    expect(web.problems()).toMatchObject([{ Detail: expect.not.stringContaining("will not be rescheduled") }]);
+    web.cluster.elect();
+    expect(Math.abs(2 + (await secondsUntilCopies(2)) - delay)).toBeLessThanOrEqual(2);
+  }
+  await web.startCopies();
+  expect(web.live().map(({ NodeID }) => NodeID)).toEqual([A, B]);
+});
+
+test("a copy that has run is tried again if the pull of a restart fails", async () => {
+  await start([A]);
+  const [copy] = web.live();
+  await web.fail(copy, undefined, { StartedAt: copy.TaskStates.t.StartedAt });
+  expect(await secondsUntilCopies(1)).toBeLessThanOrEqual(32);
+});
+
+test("the same file tries a copy without its image again at once", async () => {
+  const copy = await joinedCopy();
+  await web.fail(copy);
+  await web.cluster.pass(2);
+  expect(ids()).toHaveLength(1);
+  await web.release(version("app:1"), 0);
+  expect(ids()).toHaveLength(2);
+});
+
+test("a copy that has failed for another reason is not tried again", async () => {
+  const copy = await joinedCopy();
+  await web.fail(copy, "no such file");
+  expect(await secondsUntilCopies(2)).toBe(400);
+});
+
+test("a first deployment fails at once if a copy fails for its image", async () => {
+  await start([]);
+  await web.join(A);
+  await web.cluster.pass(1);
+  await web.fail(web.live()[0]);
+  await web.cluster.pass(2);
+  expect((await web.deployment()).Status).toBe("failed");
+});
+
+test("`job why` counts each node once while its copy waits", async () => {
+  const group = { Update: { MaxParallel: 0 } };
+  await start([A, B, C], group);
+  await web.release(version("app:2", group));
+  expect((await web.ok("GET", "/v1/job/web/why")).Groups).toMatchObject([{ Running: 3, Desired: 3 }]);
+});
+
 test("a node that is too old to pull ahead is updated at once", async () => {
   const group = { Update: { MaxParallel: 2 } };
   web = await PullingCluster.start(version("app:1", group), [A], []);
