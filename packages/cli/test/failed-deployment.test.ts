@@ -42,3 +42,23 @@ test("a failed deployment names the counts that its revert changes", async () =>
   const { out, err } = await answeredCall(respond, ["deployment", "status", "-monitor", ID], 200);
   expect(out + err).toContain("The version before it returns, with a count of 0 for db:");
 });
+
+test.each([
+  ["running", false, "the same file to try again"],
+  ["failed", false, "the same file to try again"],
+  ["running", true, "`steppe alloc stop -namespace=shop a`"],
+  ["pending", true, "`steppe alloc stop -namespace=shop a`"],
+  ["failed", true, "`steppe job eval -force-reschedule -namespace=shop web`"],
+])(
+  "the advice replaces the only copy, which is %s (several regions: %s)",
+  async (ClientStatus, IsMultiregion, advice) => {
+    const own = { JobID: "web", Namespace: "shop", JobVersion: 1 };
+    const row = { ...own, ID, Status: "failed", StatusDescription: "", IsMultiregion, TaskGroups: {} };
+    const copy = { ...own, ID: "a", DesiredStatus: "run", ClientStatus, DeploymentStatus: { Healthy: false } };
+    const responseTo = (url: string) => (url.includes("/allocations") ? [copy] : url.includes(ID) ? row : []);
+    const respond: RequestListener = ({ url = "" }, response) =>
+      response.setHeader("Content-Type", "application/json").end(JSON.stringify(responseTo(url)));
+    const { out, err } = await answeredCall(respond, ["deployment", "status", "-monitor", ID], 200);
+    expect(out + err).toContain(advice);
+  },
+);

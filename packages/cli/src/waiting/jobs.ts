@@ -1,6 +1,6 @@
 // The states of a job that commands wait for: its copies serve, its work is complete, its tasks have stopped.
 import type { RowOf } from "@steppe/api";
-import { NS_PER_MS } from "@steppe/shared";
+import { namespaceFlag, NS_PER_MS } from "@steppe/shared";
 import type { Job } from "@steppe/structs";
 import {
   failureReason,
@@ -49,22 +49,27 @@ export const refusedPort = (name: NamespacedId, refusal: string): Verdict =>
     `A node has refused a port. The job stays registered, and may be tried again: see ${commandFor("why", name)}`,
   );
 
-/**
- * A failed deployment updates no more copies. So while older ones run, replacing the failed ones cannot finish it.
- * `canRetry`: a run of the same file makes another deployment.
- */
+/** `canRetry`: a run of the same file makes another deployment. */
 export function retryAdvice(
   name: NamespacedId,
   version: number,
   all: readonly AllocationRow[],
   canRetry: boolean,
+  broken?: AllocationRow,
 ): string {
+  if (canRetry) return "Run a corrected job file, or the same file to try again";
+  // A failed deployment updates no more copies. So while older ones run, replacing the broken ones cannot finish it.
   const older = all.find((one) => one.JobVersion < version && !terminalStatus(one));
   if (older === undefined)
-    return `Run a corrected job file, or try the same version again with ${commandFor("eval -force-reschedule", name)}`;
-  if (canRetry) return "Run a corrected job file, or the same file to try again";
+    return `Run a corrected job file, or try the same version again with ${replacingCommand(name, broken)}`;
   const revert = commandFor("revert", name, String(older.JobVersion));
   return `Run a corrected job file. To try the same file again, first return to the earlier version: ${revert}`;
+}
+
+/** `-force-reschedule` replaces only allocations that have failed, and not one that hangs or waits for a restart. */
+function replacingCommand(name: NamespacedId, broken: AllocationRow | undefined): string {
+  if (!broken || clientTerminal(broken)) return commandFor("eval -force-reschedule", name);
+  return `\`steppe alloc stop${namespaceFlag(name.Namespace)} ${broken.ID}\``;
 }
 
 /** Waits until all copies of the job's version serve. Batch work only has to get as far as its ports. */
@@ -101,9 +106,9 @@ export function awaitCopies(invocation: Invocation, release: Release): Promise<V
       unready.find((one) => (hasFailed && one.CreateIndex < index) || (isOverdue && hasRunBadly(one)));
     const cause = hasFailed ? `Version ${job.Version} of job "${name.ID}" has failed` : `Job "${name.ID}" has failed`;
     // Older servers ignore the request for a retry.
-    const canRetry = !job.Multiregion && !release.asksForRetry;
+    const canRetry = hasFailed && !job.Multiregion && !release.asksForRetry;
     if (broken) {
-      const next = retryAdvice(name, job.Version, hasFailed ? all : [], canRetry);
+      const next = retryAdvice(name, job.Version, hasFailed ? all : [], canRetry, broken);
       return failed(`${cause}: ${broken.Name}: ${failureReason(broken)}`, next, broken);
     }
     if (hasFailed && unready.length === 0)

@@ -84,7 +84,7 @@ const RELEASES: Row[] = [
     prepare: deploy(),
     words: (site) => site.file({ release: "2" }),
     goal: (site) => site.runs("2"),
-    cells: { ...STARTS, repetition: { code: 1, before: crash, says: /has failed[^]*job eval -force-reschedule/ } },
+    cells: { ...STARTS, repetition: { code: 1, before: crash, says: /has failed[^]*the same file to try again/ } },
   },
   {
     command: "job run",
