@@ -102,6 +102,8 @@ interface WantedCopies {
   readonly approvedCount?: number | undefined;
   /** How many nodes lack their copy of a system job, because it has failed or the node was away. */
   readonly lacking?: number;
+  /** Copies that count as down whatever they report now: see unproven-copies.ts. */
+  readonly unproven?: ReadonlySet<Allocation> | undefined;
 }
 
 /** The copies that count together. */
@@ -120,10 +122,12 @@ export class DisruptionBudget {
   readonly #copies: Pool;
   readonly #canaries: Pool;
   readonly #stopsFirst: (alloc: Allocation) => boolean;
+  readonly #unproven: ReadonlySet<Allocation> | undefined;
 
   /** `allocs` may include other groups, and those that have ended. */
   constructor(job: Job, groupName: string, allocs: readonly Allocation[], wanted: WantedCopies) {
     this.#job = job;
+    this.#unproven = wanted.unproven;
     this.#stopsFirst = stopsFirst(job, findGroup(job, groupName));
     const live = allocs.filter((alloc) => presentGroup(alloc) === groupName && !terminalStatus(alloc));
     const canaries = live.filter((alloc) => this.#isApart(alloc));
@@ -146,11 +150,11 @@ export class DisruptionBudget {
   }
 
   isServing(alloc: Allocation): boolean {
-    return availability(alloc, this.#job.JobModifyIndex) === "serving";
+    return this.#availabilityOf(alloc) === "serving";
   }
 
   isDown(alloc: Allocation): boolean {
-    return availability(alloc, this.#job.JobModifyIndex) === "down";
+    return this.#availabilityOf(alloc) === "down";
   }
 
   /** Whether the allocation may serve, while no other copy is known to, except canaries. */
@@ -167,6 +171,10 @@ export class DisruptionBudget {
     if (!hasRoom && !this.isDown(alloc)) return false;
     own.serving.delete(alloc.ID);
     return true;
+  }
+
+  #availabilityOf(alloc: Allocation): Availability {
+    return this.#unproven?.has(alloc) ? "down" : availability(alloc, this.#job.JobModifyIndex);
   }
 
   /** The canary of a system job takes the place of an old copy. */

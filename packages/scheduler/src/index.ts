@@ -24,6 +24,7 @@ export { QuotaBudget, quotaOf } from "./nodes/quotas.js";
 export {
   allowsRescheduling,
   isAbandonedBy,
+  isAbandonedIn,
   ownReschedulePolicy,
   rescheduleDecision,
   retriesImages,

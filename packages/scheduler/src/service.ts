@@ -41,6 +41,7 @@ import { standInsOfRemovedGroup } from "./reconciliation/regrouping.js";
 import { holdDependencies } from "./reconciliation/stop-order.js";
 import { StopReason } from "./reconciliation/stop-reasons.js";
 import { jsonEqual, needsReplacement } from "./reconciliation/task-changes.js";
+import { unprovenCopies } from "./reconciliation/unproven-copies.js";
 import type { UpdateClassifier } from "./reconciliation/update-kinds.js";
 
 interface GroupWork {
@@ -137,11 +138,13 @@ function* reconcile(
   // The reconciler removes canaries from the lists, but they still count as placed on their nodes.
   const present = { ...lists };
   const isNew = run.allocs.length === 0 && !current && !keptVersion && !run.regrouping && rollout.mayPlace;
+  const unproven = unprovenCopies(run.view, job, group, allocs, current);
   const changes = isNew
     ? startGroup(job, group)
-    : yield* reconcileGroup(job, group, lists, rollout, updateClassifier(run, job, group), {
+    : yield* reconcileGroup(job, group, lists, rollout, updateClassifier(run, job, group, unproven.retried), {
         keptVersion,
         approved,
+        unproven: unproven.all,
         approvedCount: approvedCount(run.view, job, group.Name),
         countBehindCanaries: countBehindCanaries(run.view, job, group),
         isRegrouped: run.regrouping?.added.includes(group) === true,
@@ -171,7 +174,12 @@ export function stopRemovedGroup(run: EvaluationRun, name: string, allocs: reado
  * In place if the tasks stay the same and the node still satisfies the job; the comparison is made once per old
  * version.
  */
-function updateClassifier(run: EvaluationRun, job: Job, group: TaskGroup): UpdateClassifier {
+function updateClassifier(
+  run: EvaluationRun,
+  job: Job,
+  group: TaskGroup,
+  retried: ReadonlySet<Allocation>,
+): UpdateClassifier {
   const replaceVersion = new Map<Job, boolean>();
   const closed = poolsClosedTo(run.view, job.Namespace);
   return (alloc) => {
@@ -186,7 +194,8 @@ function updateClassifier(run: EvaluationRun, job: Job, group: TaskGroup): Updat
     if (replace) return "destructive";
     const node = run.view.get("nodes", alloc.NodeID);
     const stays = node && inPoolAndDatacenters(node, job, closed) && run.feasibility(job, group).canStay(alloc, node);
-    return stays ? "inPlace" : "destructive";
+    if (!stays) return "destructive";
+    return retried.has(alloc) ? "retry" : "inPlace";
   };
 }
 

@@ -39,6 +39,7 @@ import { StopReason } from "./reconciliation/stop-reasons.js";
 import { mayReturn, sortSystemAllocations, type SystemAllocations } from "./reconciliation/system-group.js";
 import { runningVersion } from "./reconciliation/running-version.js";
 import { needsReplacement } from "./reconciliation/task-changes.js";
+import { unprovenCopies } from "./reconciliation/unproven-copies.js";
 import { endDeployment, groupAllocations, stopRemovedGroup } from "./service.js";
 
 const NODES_PER_SLICE = 16;
@@ -133,12 +134,11 @@ function* examineGroup(
 ): Generator<void, GroupWork> {
   const updates = noUpdates();
   run.builder.countUpdates(group.Name, updates);
-  const lists = yield* classifyAllocations(run.view, job, group, allocs, {
-    id: run.evaluation.ID,
-    nowMs: run.context.nowMs,
-    failedDeployment: current?.Status === DeploymentStatus.failed ? current : undefined,
-  });
-  const existing = sortSystemAllocations(run, { job, group, allocs, lists, updates });
+  const failedDeployment = current?.Status === DeploymentStatus.failed ? current : undefined;
+  const scope = { id: run.evaluation.ID, nowMs: run.context.nowMs, failedDeployment };
+  const lists = yield* classifyAllocations(run.view, job, group, allocs, scope);
+  const unproven = unprovenCopies(run.view, job, group, allocs, current);
+  const existing = sortSystemAllocations(run, { job, group, allocs, lists, updates, retried: unproven.retried });
   const { outdated } = existing;
   yield;
   const keptVersion = run.keptVersion(group.Name);
@@ -151,15 +151,15 @@ function* examineGroup(
   const release = { job, group, allocs };
   const rollout = keptVersion ? { ...limits, ...NO_UPDATES } : withoutNeedlessCanaries(run.view, limits, release);
   // A release that begins while all old copies are away needs its canaries too.
-  const hasOutdated =
-    outdated.length > 0 || (oldVersion !== undefined && !current && !allocs.some((alloc) => isOfVersion(alloc, job)));
+  const isBeginning = oldVersion !== undefined && !current && !allocs.some((alloc) => isOfVersion(alloc, job));
+  const hasOutdated = outdated.length > existing.retries || isBeginning;
   const canary = rollout.canaries > 0 && !rollout.promoted && (rollout.canarying || hasOutdated);
   const step = nextStep(rollout, canary, { total, deployed, outdated: outdated.length, missing: missing.length });
   const keepsOldVersion = canary || !rollout.mayPlace;
   const copies = [...existing.current, ...existing.inPlace, ...outdated.map(({ previous }) => previous)];
   const lacking = outdated.length === 0 ? 0 : yield* countLacking(run, keptVersion ?? job, group, missing, lists);
   const due = dueForReplacement(unapprovedFirst(outdated, oldVersion), ({ previous }) => previous, {
-    budget: () => new DisruptionBudget(job, group.Name, copies, { lacking }),
+    budget: () => new DisruptionBudget(job, group.Name, copies, { lacking, unproven: unproven.all }),
     most: rollout.replacements === Infinity ? Infinity : step.replaced,
     maxParallel: group.Update?.MaxParallel ?? 0,
   });

@@ -132,6 +132,7 @@ export { domainConflict, HTTPS_TABLES, jobsWithDomain } from "./rules/https.js";
 export { encryptsSecretRows, SECRET_TABLES } from "./rules/keyring.js";
 export { storedForm } from "./persistence/row-codec.js";
 export { canFailAfterSuccess } from "./rules/deployments/late-failure.js";
+export { isMadeByScaling } from "./rules/deployments/untried-groups.js";
 export { initialSummary } from "./rules/jobs/job-summary.js";
 export { orderKey } from "./schema/rows.js";
 export {

@@ -1,12 +1,12 @@
 import {
   copiesOf,
-  isAbandonedBy,
+  isAbandonedIn,
   ownReschedulePolicy,
   presentGroup,
   rescheduleDecision,
   withoutSilentCopies,
 } from "@steppe/scheduler";
-import { approvedCount, type Change, jobKey, jobKeyOf, type ReadView } from "@steppe/state";
+import { approvedCount, type Change, deploymentOf, jobKey, jobKeyOf, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   awaitsReschedule,
@@ -133,10 +133,11 @@ export class RestartCoordinator implements Reconciler {
   /** The copies that only a failed deployment keeps from being rescheduled. An earlier value may be why they failed. */
   #abandonedOf(key: string): Allocation[] {
     const { state, clock } = this.#context;
-    const version = state.get("jobs", key)?.Version;
+    const job = state.get("jobs", key);
+    if (!job) return [];
+    const deployment = deploymentOf(state, job);
     return state.byIndex("allocations", "byJob", key).filter((alloc) => {
-      if (!awaitsReschedule(alloc) || alloc.Job.Version !== version) return false;
-      if (!isAbandonedBy(state.get("deployments", alloc.DeploymentID ?? ""), alloc)) return false;
+      if (!awaitsReschedule(alloc) || !isAbandonedIn(job, deployment, alloc)) return false;
       return rescheduleDecision(alloc, ownReschedulePolicy(alloc), clock.nowMs(), "").kind !== "never";
     });
   }

@@ -23,7 +23,7 @@ import { lostAtMs, statusSinceMs, survivesDisconnect, wasStoppedOnClient } from 
 import { displacedCopies } from "./displaced-copies.js";
 import {
   hasAttemptsLeft,
-  isAbandonedBy,
+  isAbandonedIn,
   isDue,
   ownReschedulePolicy,
   replaceDisconnectedAtMs,
@@ -139,7 +139,7 @@ export function* classifyAllocations(
         if (batch && !serverTerminal(alloc) && !wasStoppedOnClient(alloc)) lists.done.push(alloc);
         break;
       case AllocClientStatus.failed:
-        if (!serverTerminal(alloc) && !alloc.NextAllocation) classifyFailed(lists, alloc, group, scope);
+        if (!serverTerminal(alloc) && !alloc.NextAllocation) classifyFailed(lists, alloc, job, group, scope);
         break;
       case AllocClientStatus.lost:
         if (staysLost(alloc, job)) lists.stopping.push(alloc);
@@ -185,11 +185,12 @@ function staysStopped(alloc: Allocation, group: TaskGroup, { nowMs }: Classifica
 function classifyFailed(
   lists: ClassifiedAllocations,
   alloc: Allocation,
+  job: Job,
   group: TaskGroup,
   scope: ClassificationScope,
 ): void {
   const policy = scope.keepsVersions ? ownReschedulePolicy(alloc) : group.ReschedulePolicy;
-  const decision = isAbandonedBy(scope.failedDeployment, alloc)
+  const decision = isAbandonedIn(job, scope.failedDeployment, alloc)
     ? ({ kind: "never" } as const)
     : rescheduleDecision(alloc, policy, scope.nowMs, scope.id);
   if (decision.kind === "now") {

@@ -83,6 +83,8 @@ export interface EarlierVersions {
   readonly countBehindCanaries?: number;
   /** The group takes the place of one that the job no longer has. */
   readonly isRegrouped?: boolean;
+  /** The copies that a failed deployment has left, and that count as down. */
+  readonly unproven?: ReadonlySet<Allocation>;
   /** By name: the stopped allocation that has the sticky disk of a missing copy, or must end before it starts. */
   readonly stopped?: ReadonlyMap<string, Allocation>;
 }
@@ -153,7 +155,7 @@ export function* reconcileGroup(
   classifyUpdate: UpdateClassifier,
   earlier: EarlierVersions,
 ): Generator<void, GroupChanges> {
-  const { keptVersion, approved, approvedCount } = earlier;
+  const { keptVersion, approved } = earlier;
   const changes = noChanges();
   resolveReconnects(lists, changes);
   const succeeded = separateSucceeded(lists);
@@ -178,7 +180,7 @@ export function* reconcileGroup(
   // A deployment that another group begins must plan canaries also for old copies that are only now replaced.
   const willBeOutdated = waits && needsReplacement(keptVersion, job, group.Name);
   const away = [...replaced, ...moved, ...kept.filter((alloc) => lists.awaited.has(alloc))];
-  const hasOutdated = willBeOutdated || outdated.destructive.length > 0 || replacesOldCopy(job, away, rollout);
+  const hasOutdated = willBeOutdated || outdated.hasChanges || replacesOldCopy(job, away, rollout);
   const canarying = inCanaryPhase(group, canaries, rollout, hasOutdated || earlier.isRegrouped === true);
   changes.desiredCanaries = canarying ? rollout.canaries : 0;
   const versionOf = (previous: Allocation): Job | undefined => {
@@ -194,7 +196,7 @@ export function* reconcileGroup(
   // Added allocations count against `max_parallel`: they try the new version before a working allocation is stopped.
   const limit = canarying || waits ? 0 : Math.max(rollout.replacements - missing - returning.length, 0);
   const due = dueForReplacement(outdated.destructive, (alloc) => alloc, {
-    budget: () => budgetOf(job, group, lists, { kept, approvedCount }),
+    budget: () => budgetOf(job, group, lists, kept, earlier),
     most: limit,
     maxParallel: group.Update?.MaxParallel ?? 0,
   });
@@ -270,11 +272,12 @@ function budgetOf(
   job: Job,
   group: TaskGroup,
   lists: ClassifiedAllocations,
-  { kept, approvedCount }: { kept: readonly Allocation[]; approvedCount: number | undefined },
+  kept: readonly Allocation[],
+  { approvedCount, unproven }: EarlierVersions,
 ): DisruptionBudget {
   const unreachable = new Set([...lists.disconnecting, ...lists.stopping]);
   const reachable = kept.filter((alloc) => !unreachable.has(alloc));
-  return new DisruptionBudget(job, group.Name, reachable, { approvedCount });
+  return new DisruptionBudget(job, group.Name, reachable, { approvedCount, unproven });
 }
 
 /** The displaced copies that the group lacks. */

@@ -7,13 +7,16 @@ import {
   disconnectPolicy,
   failedForImages,
   findGroup,
+  type Job,
   JobType,
+  PROJECT_META,
   type RescheduleEvent,
   type ReschedulePolicy,
   type RescheduleTracker,
   wasEvicted,
 } from "@steppe/structs";
 import { statusSinceMs } from "./disconnection.js";
+import { needsReplacement } from "./task-changes.js";
 
 /** A reschedule that is due within this window happens now, not in a follow-up evaluation. */
 const RESCHEDULE_WINDOW_MS = 1000;
@@ -68,6 +71,24 @@ export function isAbandonedBy(deployment: Deployment | undefined, alloc: Allocat
     alloc.CreateIndex >= deployment.CreateIndex &&
     alloc.DeploymentStatus?.Healthy !== true &&
     !alloc.DesiredTransition?.ForceReschedule
+  );
+}
+
+/**
+ * Like `isAbandonedBy`, for the deployment of `job`. That can also fail before it has replaced all copies that an
+ * earlier attempt at the same tasks has left, and their replacements would run the failed version too.
+ */
+export function isAbandonedIn(job: Job, deployment: Deployment | undefined, alloc: Allocation): boolean {
+  if (deployment?.Status !== DeploymentStatus.failed) return false;
+  if (alloc.DeploymentID === deployment.ID) return isAbandonedBy(deployment, alloc);
+  const wasStartedByDeployment = Boolean(alloc.DeploymentID) && alloc.CreateIndex > alloc.Job.JobModifyIndex;
+  return (
+    wasStartedByDeployment &&
+    alloc.DeploymentStatus?.Healthy !== true &&
+    !alloc.DesiredTransition?.ForceReschedule &&
+    job.Meta?.[PROJECT_META] === undefined &&
+    Object.hasOwn(deployment.TaskGroups, alloc.TaskGroup) &&
+    !needsReplacement(alloc.Job, job, alloc.TaskGroup)
   );
 }
 

@@ -1,5 +1,5 @@
 // Why an allocation that has been placed does not work. The job's health and `job why` both report these findings.
-import { isAbandonedBy, pendingTasks, rescheduleDecision } from "@steppe/scheduler";
+import { isAbandonedBy, isAbandonedIn, pendingTasks, rescheduleDecision } from "@steppe/scheduler";
 import { NS_PER_MS } from "@steppe/shared";
 import {
   AllocClientStatus,
@@ -83,7 +83,7 @@ export function allocationProblems(facts: ProblemFacts): AllocationProblem[] {
 export function willBeRescheduled({ job, deployment, nowMs }: ProblemFacts, alloc: Allocation): boolean {
   if (alloc.ClientStatus !== AllocClientStatus.failed) return false;
   const own = deployment?.JobVersion === job.Version ? deployment : undefined;
-  if (isAbandonedBy(own, alloc)) return false;
+  if (isAbandonedIn(job, own, alloc)) return false;
   // A dead job has no evaluation left, and only an active deployment creates another.
   if (job.Status === JobStatus.dead && !(own && deploymentActive(own))) return false;
   const policy = findGroup(job, alloc.TaskGroup)?.ReschedulePolicy ?? null;

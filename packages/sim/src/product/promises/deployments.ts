@@ -18,6 +18,13 @@ const reportsHealth = ({ TaskStates }: Allocation): boolean => TaskStates?.["app
 const isJudgedByHand = ({ model, state }: Entry, job: string): boolean =>
   model.hasHappened("verdictByHand", job, state.earliestDecisionMs);
 
+/** Whether the deployment of the copy's version has failed without having found the copy healthy. */
+const isUnproven = ({ before }: Entry, { Namespace, JobID, Job, DeploymentStatus }: Allocation): boolean =>
+  DeploymentStatus?.Healthy !== true &&
+  before
+    .byIndex("deployments", "byJob", jobKey(Namespace, JobID))
+    .some((one) => one.Status === "failed" && one.JobVersion === Job.Version && one.JobCreateIndex === Job.CreateIndex);
+
 export function wrongUpdate(entry: Entry, { before, after }: ChangeOf<"allocations">): Problem | undefined {
   if (!before || !after || after.Job.Type.endsWith("batch")) return undefined;
   const broken = (rule: string, text: string): Problem => ({
@@ -41,7 +48,7 @@ export function wrongUpdate(entry: Entry, { before, after }: ChangeOf<"allocatio
   const couldStay = before.ClientStatus === "running" && !before.DeploymentStatus?.Canary;
   // The job of that name may have been purged and run again, before the scheduler could stop its copies.
   const isSameJob = successor?.Job.CreateIndex === after.Job.CreateIndex;
-  if (isUpdated && couldStay && isSameJob && releaseOf(successor) === releaseOf(after))
+  if (isUpdated && couldStay && isSameJob && releaseOf(successor) === releaseOf(after) && !isUnproven(entry, before))
     return broken(UPDATE, "is replaced, although its tasks stay the same");
   if (!isUpdated || !job || job.Type !== "service") return undefined;
   const halted = entry.view

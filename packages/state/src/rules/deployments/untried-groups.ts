@@ -21,8 +21,8 @@ export function hasUntriedGroup(txn: Txn, { Namespace, JobID, JobVersion, TaskGr
   return job.TaskGroups.some((group) => isLeftOut(group) && isUnproven(txn, job, group));
 }
 
-function isMadeByScaling(txn: Txn, { Namespace, ID, JobModifyIndex }: Job): boolean {
-  const events = Object.values(txn.get("scalingEvents", jobKey(Namespace, ID))?.ScalingEvents ?? {}).flat();
+export function isMadeByScaling(read: Pick<Txn, "get">, { Namespace, ID, JobModifyIndex }: Job): boolean {
+  const events = Object.values(read.get("scalingEvents", jobKey(Namespace, ID))?.ScalingEvents ?? {}).flat();
   return events.some((event) => event?.CreateIndex === JobModifyIndex);
 }
 
