@@ -57,11 +57,12 @@ export function retryAdvice(
   canRetry: boolean,
   broken?: AllocationRow,
 ): string {
-  if (canRetry) return "Run a corrected job file, or the same file to try again";
+  const more = `${commandFor("status", name)} lists the job's copies`;
+  if (canRetry) return `Run a corrected job file, or the same file to try again. ${more}`;
   // A failed deployment updates no more copies. So while older ones run, replacing the broken ones cannot finish it.
   const older = all.find((one) => one.JobVersion < version && !terminalStatus(one));
   if (older === undefined)
-    return `Run a corrected job file, or try the same version again with ${replacingCommand(name, broken)}`;
+    return `Run a corrected job file, or try the same version again with ${replacingCommand(name, broken)}. ${more}`;
   const revert = commandFor("revert", name, String(older.JobVersion));
   return `Run a corrected job file. To try the same file again, first return to the earlier version: ${revert}`;
 }
