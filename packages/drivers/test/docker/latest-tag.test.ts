@@ -1,14 +1,14 @@
 import type { ServerResponse } from "node:http";
 import { Readable } from "node:stream";
-import { setTimeout as sleep } from "node:timers/promises";
 
-import { afterEach, expect, test } from "@jest/globals";
+import { afterEach, expect, jest, test } from "@jest/globals";
 
 import { until } from "../../../../test/support/until.js";
 import { ManualClock } from "../../../shared/test/manual-clock.js";
 import { ImageAccess } from "../../src/container/image-access.js";
 import { RELEASE } from "../../src/container/image-cleaner.js";
 import { Images } from "../../src/container/images.js";
+import { PullWatch } from "../../src/container/pull-watch.js";
 import { Engine } from "../../src/engine/engine.js";
 import { closeStandIns, startStandIn } from "./engine-stand-in.js";
 
@@ -54,6 +54,8 @@ const layer = (status: string, current?: number, id = "b") => ({ status, id, pro
 /** An engine whose pulls report only what the test writes. The registry takes `responseMs` for the agent's requests. */
 async function nodeWith(image: typeof IMAGE | undefined, responseMs = Infinity) {
   const pulls: ServerResponse[] = [];
+  // The lines come through a socket, and must have arrived before the clock advances.
+  const noteLine = jest.spyOn(PullWatch.prototype, "noteLine");
   const engine = new Engine(
     await startStandIn(({ path }, response) => {
       if (path === "/images/create") return void pulls.push(response);
@@ -62,10 +64,12 @@ async function nodeWith(image: typeof IMAGE | undefined, responseMs = Infinity) 
     }),
   );
   const clock = new ManualClock();
-  const sendToRegistry = () =>
-    new Promise((resolve) =>
-      clock.after(responseMs, () => resolve({ status: 200, headers: {}, body: Readable.from([]) })),
-    );
+  const sendToRegistry = jest.fn(
+    () =>
+      new Promise((resolve) =>
+        clock.after(responseMs, () => resolve({ status: 200, headers: {}, body: Readable.from([]) })),
+      ),
+  );
   const images = new Images(engine, clock, undefined, new ImageAccess(engine, clock, {}), { sendToRegistry });
   const events: string[] = [];
   const request = {
@@ -79,6 +83,7 @@ async function nodeWith(image: typeof IMAGE | undefined, responseMs = Infinity) 
   return {
     pulls,
     events,
+    sendToRegistry,
     /** Returns when the engine has got its pull with this number. `outcome.id` is set when the task can start. */
     async start(number: number, fields = {}) {
       const [outcome, told] = [{} as { id?: string }, events.length];
@@ -92,8 +97,10 @@ async function nodeWith(image: typeof IMAGE | undefined, responseMs = Infinity) 
     /** In each second, the newest pull reports these lines. */
     async pass(seconds: number, linesAt = (_second: number): object[] => []) {
       for (let second = 0; second < seconds; second++) {
-        for (const line of linesAt(second)) pulls.at(-1).write(`${JSON.stringify(line)}\n`);
-        await sleep(5);
+        const lines = linesAt(second);
+        noteLine.mockClear();
+        for (const line of lines) pulls.at(-1).write(`${JSON.stringify(line)}\n`);
+        await until(() => noteLine.mock.calls.length === lines.length);
         await clock.pass(1000);
       }
     },
@@ -147,7 +154,12 @@ test("it waits while its layers are queued behind another pull that advances", a
 test("it waits for a silent engine while a slow registry responds to the agent", async () => {
   const node = await nodeWith(IMAGE, 3000);
   const outcome = await node.start(1);
-  await node.pass(10);
+  await node.pass(1);
+  for (const requests of [1, 2]) {
+    await until(() => node.sendToRegistry.mock.calls.length === requests);
+    await node.pass(3);
+  }
+  await node.pass(3);
   node.finish();
   expect(await until(() => outcome.id)).toBe(NEWER.Id);
 });
