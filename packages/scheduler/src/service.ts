@@ -23,6 +23,7 @@ import {
   findDeployments,
   type JobDeployments,
   groupRollout,
+  isOnTrial,
   usesDeployments,
   newDeployment,
 } from "./reconciliation/deployments.js";
@@ -127,7 +128,8 @@ function* reconcile(
   const limits = withoutNeedlessCanaries(run.view, groupRollout(job, group, current, allocs), { job, group, allocs });
   const lacksImages = awaitsImages(run, job, group, allocs, current);
   if (lacksImages) run.groupsWithoutImages.add(group.Name);
-  const rollout = lacksImages ? { ...limits, awaitsImages: (old: Allocation) => isProven(run, old) } : limits;
+  const returnsUnchanged = (old: Allocation): boolean => isProven(run, old);
+  const rollout = lacksImages || isOnTrial(job, current, allocs) ? { ...limits, returnsUnchanged } : limits;
   const lists = yield* classifyAllocations(run.view, job, group, allocs, {
     id: run.evaluation.ID,
     nowMs: run.context.nowMs,

@@ -16,6 +16,7 @@ import {
   type Evaluation,
   type Job,
   JobType,
+  PROJECT_META,
   runningDescription,
   type TaskGroup,
   ZERO_TIME,
@@ -74,13 +75,23 @@ export interface Rollout {
   readonly isPaused: boolean;
   /** The group uses deployments, and that of this version has not succeeded. */
   readonly isUnfinished: boolean;
-  /** Whether a copy returns in its own version, because no node may be able to get the new images. */
-  readonly awaitsImages?: ((previous: Allocation) => boolean) | undefined;
+  /** Whether a copy returns in its own version, because the new one has yet to get its images or to become healthy. */
+  readonly returnsUnchanged?: ((previous: Allocation) => boolean) | undefined;
 }
 
 /** Whether the deployment must not give the new version to the replacement of this copy, apart from its canaries. */
 export const holdsBack = (rollout: Rollout, previous: Allocation): boolean =>
-  rollout.hasFailed || rollout.isPaused || rollout.awaitsImages?.(previous) === true;
+  rollout.hasFailed || rollout.isPaused || rollout.returnsUnchanged?.(previous) === true;
+
+/**
+ * Whether a running deployment has placed copies, and found none healthy. An old copy that is lost then may be the last
+ * one that works. A Compose release has its own revert within a minute.
+ */
+export function isOnTrial(job: Job, current: Deployment | undefined, allocs: readonly Allocation[]): boolean {
+  if (current?.Status !== DeploymentStatus.running || job.Meta?.[PROJECT_META] !== undefined) return false;
+  const placed = allocs.filter(({ DeploymentID }) => DeploymentID === current.ID);
+  return placed.length > 0 && !placed.some(({ DeploymentStatus: verdict }) => verdict?.Healthy === true);
+}
 
 /** Computes a group's limits. A failed or paused deployment allows no new placements and no updates. */
 export function groupRollout(

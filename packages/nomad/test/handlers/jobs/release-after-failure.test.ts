@@ -116,3 +116,26 @@ describe.each([
     }
   });
 });
+
+test.each([
+  ["has no verdict", undefined, 1],
+  ["is unhealthy", false, 1],
+  ["is healthy", true, 0],
+])(
+  "while the first new copy %s, the replacement of an old one has its own version if need be",
+  async (_, Healthy, old) => {
+    cluster = await BeatingCluster.start();
+    const verdict = (isHealthy: boolean) => ({
+      DeploymentStatus: { Healthy: isHealthy, Timestamp: new Date(cluster.clock.nowMs()).toISOString() },
+    });
+    await cluster.register(version("old", { Count: 2 }));
+    for (const alloc of copiesOf("old")) await cluster.report(alloc, "running", verdict(true));
+    await cluster.pass(1);
+    await cluster.register(version("new", { Count: 2 }));
+    const [last] = copiesOf("old");
+    await cluster.report(copiesOf("new")[0], "running", Healthy === undefined ? {} : verdict(Healthy));
+    await cluster.server.ask("PUT", `/v1/allocation/${last.ID}/stop`);
+    await cluster.pass(3);
+    expect(copiesOf("old").filter(({ ID }) => ID !== last.ID)).toHaveLength(old);
+  },
+);
