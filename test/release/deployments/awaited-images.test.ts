@@ -75,10 +75,13 @@ unlessMissing(missingForDockerMachine).describe("a release whose image cannot be
     await machine.stopRegistry();
     expect(await release("b", 1)).toMatch(/runs, but moving.g\[0\] has not got its image.*\n.*steppe job restart/);
     await release("b", 1);
+    const isListed = async () => (await machine.steppe("cluster health")).output.includes("Job moving runs an image");
+    await until(isListed, "the problem");
     expect(versionIn("moving")).toEqual(["1"]);
     await machine.startRegistry();
     expect((await machine.steppe("job restart -yes moving")).code).toBe(0);
     await release("b", 0);
+    await until(async () => !(await isListed()), "the end of the problem");
     expect(versionIn("moving")).toEqual(["2"]);
   });
 });

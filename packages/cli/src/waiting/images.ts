@@ -1,7 +1,6 @@
 // Whether a release has got its images.
 import type { Evaluation } from "@steppe/structs";
 import { describeAwaitedImages, imageWaitRecordOf, outdatedImageReason } from "@steppe/structs/outcomes";
-import { terminalStatus } from "@steppe/structs/status";
 
 import type { Invocation } from "../invocation.js";
 import { byId, jobOf, type NamespacedId } from "../request.js";
@@ -30,7 +29,7 @@ export function awaitImages(invocation: Invocation, evaluation: Evaluation): Pro
     if (hopeless)
       return failed(
         `${version} was not released${hopeless.NodeID ? " on every node" : ""}: ${describeAwaitedImages(hopeless)}`,
-        `Run a corrected job file. Until then the servers repeat the pull, and release this version if it succeeds: see ${why}`,
+        `The servers repeat the pull, and release this version if it succeeds: see ${why}. If the image's name is wrong, run a corrected job file`,
       );
     if (state.hasLasted(PATIENCE_MS))
       return unfinished(`${version} is not released yet: ${describeAwaitedImages(first)}`, `See why with ${why}`);
@@ -41,11 +40,9 @@ export function awaitImages(invocation: Invocation, evaluation: Evaluation): Pro
 /** A release of the tag `latest` has failed if a copy that it has started runs what its node had pulled earlier. */
 export async function judgeImages({ api }: Invocation, name: NamespacedId): Promise<Verdict> {
   const job = await api.find("getJob", byId(name));
-  const hasDocker = job?.TaskGroups.some(({ Tasks }) => Tasks.some(({ Driver }) => Driver === "docker"));
-  if (!job || !hasDocker) return DONE;
+  if (!job) return DONE;
   for (const alloc of await api.request("listJobAllocations", byId(name))) {
-    const isNew = !terminalStatus(alloc) && alloc.CreateIndex > job.JobModifyIndex && !alloc.RescheduleTracker;
-    const reason = isNew ? outdatedImageReason(alloc) : undefined;
+    const reason = outdatedImageReason(job, alloc);
     if (reason !== undefined)
       return failed(
         `Version ${job.Version} of job "${name.ID}" runs, but ${alloc.Name} has not got its image: ${reason}`,

@@ -25,6 +25,7 @@ import {
   lastFailure,
   needsEvaluation,
   nextPeriodicLaunch,
+  outdatedImageReason,
   PresentHealth,
   PROJECT_META,
   reportedHealth,
@@ -55,6 +56,7 @@ const FULL_PASS_MS = 10 * 60_000;
 
 /** A database's problem has its own ID. It can last long, and must not take the place of the alert for a crash. */
 const DATABASE_SUFFIX = "/database";
+const IMAGE_SUFFIX = "/image";
 const REVERT_SUFFIX = "/revert";
 const SCHEDULES_SUFFIX = "/schedules";
 const SPREAD_SUFFIX = "/spread";
@@ -117,7 +119,10 @@ export class JobProblems {
     for (const key of yield* this.#outdated(view, monotonicMs)) {
       const job = view.get("jobs", key);
       const health = job?.ParentID === "" && !job.Stop ? healthIn(view, job, nowMs) : undefined;
-      const verdict = job && health && (examine(view, job, health, nowMs) ?? (yield* examineSpread(view, job)));
+      const verdict =
+        job &&
+        health &&
+        (examine(view, job, health, nowMs) ?? imageFinding(view, job) ?? (yield* examineSpread(view, job)));
       const isUnwell = health !== undefined && !WELL.includes(health.State);
       const isUnsettled =
         verdict === "unsettled" ||
@@ -304,6 +309,17 @@ function examineSchedules(view: ReadView, job: Job, nowMs: number): Verdict {
   const found = jobFinding(job, cause, `${behind.join(", ")}: unless the release's command still runs, run it again`);
   const Command = `steppe compose releases${namespaceFlag(job.Namespace)} -p ${shellWord(job.ID)}`;
   return { ...found, ID: `${found.ID}${SCHEDULES_SUFFIX}`, Command };
+}
+
+/** The job is healthy, and no command may have watched the start, as on a node that has missed the release. */
+function imageFinding(view: ReadView, job: Job): Finding | undefined {
+  if (job.Type !== JobType.service && job.Type !== JobType.system) return undefined;
+  const allocs = view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID));
+  const [reason] = allocs.flatMap((alloc) => outdatedImageReason(job, alloc) ?? []);
+  if (reason === undefined) return undefined;
+  const found = jobFinding(job, { Summary: "runs an image that may be outdated" }, reason);
+  const Command = `steppe job restart${namespaceFlag(job.Namespace)} ${shellWord(job.ID)}`;
+  return { ...found, ID: `${found.ID}${IMAGE_SUFFIX}`, Command };
 }
 
 /** A change of another node can begin or end this problem, so the job stays unsettled. */

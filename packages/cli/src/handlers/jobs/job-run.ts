@@ -50,7 +50,7 @@ export async function runJob(invocation: Invocation): Promise<number> {
     action: "registration",
     job,
     asksForRetry: true,
-    wantsNewestImages: true,
+    wantsNewestImages: job.TaskGroups?.some(({ Tasks }) => Tasks?.some(({ Driver }) => Driver === "docker")) === true,
     checksPorts: publishesStaticPort(job),
     awaitsCompletion: flags.switch("wait"),
   });

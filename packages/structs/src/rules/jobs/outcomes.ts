@@ -20,6 +20,7 @@ import {
   serverTerminal,
   TaskStateName,
   wasInterrupted,
+  terminalStatus,
 } from "../../objects/status.js";
 import { describeFailure, failureIn } from "../task-failure.js";
 
@@ -216,9 +217,16 @@ export function describeAwaitedImages({ TaskGroup, NodeID, Failure }: AwaitedIma
 /** Ends the event of a task that starts with an image that its node has pulled earlier, because the pull has failed. */
 export const OUTDATED_IMAGE_SUFFIX = ", and may be outdated";
 
-/** That event's text for a task of the allocation, if none of its starts has got the newest image of its tag. */
-export function outdatedImageReason({ TaskStates }: AllocationFacts): string | undefined {
-  for (const { Events, Restarts } of Object.values(TaskStates ?? {})) {
+/**
+ * That event's text, if the allocation was created for the job's version, and no start of one of its tasks has got the
+ * newest image of its tag. After a failure, the image that the node has is good enough.
+ */
+export function outdatedImageReason(
+  { JobModifyIndex }: Pick<Job, "JobModifyIndex">,
+  alloc: AllocationFacts & Pick<Allocation, "CreateIndex" | "RescheduleTracker">,
+): string | undefined {
+  if (terminalStatus(alloc) || alloc.CreateIndex <= JobModifyIndex || alloc.RescheduleTracker) return undefined;
+  for (const { Events, Restarts } of Object.values(alloc.TaskStates ?? {})) {
     const reasons = (Events ?? []).flatMap(({ DriverMessage: text }) =>
       text?.endsWith(OUTDATED_IMAGE_SUFFIX) ? text : [],
     );
