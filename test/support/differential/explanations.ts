@@ -77,6 +77,13 @@ const EXPLANATIONS: Record<string, (difference: Difference) => boolean> = {
       equalAfter(difference, (outcome) => ({ ...withoutProgress(outcome), created: 0 }))
     );
   },
+  "Nomad tries the tasks of a failed release on a further old copy": ({ moves, before, steppe, nomad }) =>
+    moves.at(-1)?.includes(" bad ") === true &&
+    before?.deployment === `v${before?.version} failed` &&
+    [steppe, nomad].every(({ deployment }) => deployment === `v${steppe.version} failed`) &&
+    isDeepStrictEqual(steppe.live, before.live) &&
+    nomad.live.length < steppe.live.length &&
+    nomad.live.every((alloc) => steppe.live.includes(alloc)),
   "Nomad runs batch work again that a drain has stopped and that forbids rescheduling": (difference) => {
     const { type, moves, before, steppe, nomad } = difference;
     const keepsTheRest =
