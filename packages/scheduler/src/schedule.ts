@@ -3,6 +3,7 @@ import { type Evaluation, JobType } from "@steppe/structs";
 import type { SchedulerContext, SchedulerResult } from "./context.js";
 import { EvaluationRun } from "./evaluation-run.js";
 import { cancelOutageTimers } from "./reconciliation/follow-ups.js";
+import { recordImageWaits } from "./reconciliation/image-waits.js";
 import { markUnreportedStops } from "./reconciliation/unreported-stops.js";
 import { scheduleService } from "./service.js";
 import { scheduleSystem } from "./system.js";
@@ -25,6 +26,6 @@ export function* scheduleRun(run: EvaluationRun): Generator<void, SchedulerResul
   cancelOutageTimers(run);
   markUnreportedStops(run);
   const type = run.job?.Type ?? run.evaluation.Type;
-  if (type === JobType.system || type === JobType.sysbatch) return yield* scheduleSystem(run);
-  return yield* scheduleService(run);
+  yield* type === JobType.system || type === JobType.sysbatch ? scheduleSystem(run) : scheduleService(run);
+  return run.finish(recordImageWaits(run));
 }

@@ -10,7 +10,6 @@ import {
   type Job,
   type TaskGroup,
 } from "@steppe/structs";
-import type { SchedulerResult } from "./context.js";
 import type { EvaluationRun } from "./evaluation-run.js";
 import { GroupFeasibility } from "./nodes/feasibility.js";
 import { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";
@@ -29,7 +28,6 @@ import {
 } from "./reconciliation/deployments.js";
 import { diskHolders } from "./reconciliation/disk-holders.js";
 import { evaluateAgain, evaluateAt, FollowUps } from "./reconciliation/follow-ups.js";
-import { recordImageWaits } from "./reconciliation/image-waits.js";
 import { applyInterruptions } from "./reconciliation/interruptions.js";
 import { acceptLateResults } from "./reconciliation/late-results.js";
 import { stoppingCopies } from "./reconciliation/unreported-stops.js";
@@ -55,7 +53,7 @@ interface GroupWork {
 }
 
 /** Evaluates a service or batch job. */
-export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerResult> {
+export function* scheduleService(run: EvaluationRun): Generator<void, void> {
   const byGroup = groupAllocations(run.allocs);
   const deployments = findDeployments(run.view, run.evaluation.Namespace, run.evaluation.JobID, run.job);
   for (const update of deployments.cancelled) run.builder.updateDeployment(update);
@@ -74,7 +72,7 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
         allocs.filter((one) => !regrouped.has(one) && !held.has(one)),
       );
   }
-  if (!job) return run.finish(recordImageWaits(run));
+  if (!job) return;
 
   const works: GroupWork[] = [];
   for (const group of groups) works.push(yield* reconcile(run, job, group, byGroup.get(group.Name) ?? [], deployments));
@@ -95,7 +93,6 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
     yield;
   }
   if (run.standIns.length > 0 && run.deploymentID === "") evaluateAgain(run, run.builder.plan.placed.size > 0);
-  return run.finish(recordImageWaits(run));
 }
 
 /** The copies of split or merged groups stop as those of the new groups begin to serve. */

@@ -17,7 +17,7 @@ import { DisruptionBudget, dueForReplacement } from "./availability.js";
 import { allocationName } from "./reconciliation/allocation-row.js";
 import { awaitsImages, imageSearchOf, isProven, pullsAheadOn } from "./reconciliation/awaited-images.js";
 import { type ClassifiedAllocations, classifyAllocations, isOfVersion } from "./reconciliation/classification.js";
-import type { AwaitedPull, SchedulerResult } from "./context.js";
+import type { AwaitedPull } from "./context.js";
 import {
   beginsDeployment,
   findDeployments,
@@ -30,7 +30,6 @@ import {
 import { type EvaluationRun, isChoice } from "./evaluation-run.js";
 import { diskHolders } from "./reconciliation/disk-holders.js";
 import { evaluateAgain } from "./reconciliation/follow-ups.js";
-import { recordImageWaits } from "./reconciliation/image-waits.js";
 import { noUpdates } from "./reconciliation/reconciler.js";
 import { nextTracker, systemReturnPolicy } from "./reconciliation/reschedule.js";
 import { withoutNeedlessCanaries } from "./reconciliation/reverts.js";
@@ -74,7 +73,7 @@ interface GroupWork {
 }
 
 /** Evaluates a system or sysbatch job: one allocation of each group on every feasible node. */
-export function* scheduleSystem(run: EvaluationRun): Generator<void, SchedulerResult> {
+export function* scheduleSystem(run: EvaluationRun): Generator<void, void> {
   const { current, cancelled } = findDeployments(run.view, run.evaluation.Namespace, run.evaluation.JobID, run.job);
   for (const update of cancelled) run.builder.updateDeployment(update);
   const job = run.activeJob;
@@ -93,7 +92,7 @@ export function* scheduleSystem(run: EvaluationRun): Generator<void, SchedulerRe
         allocs.filter((one) => !held.has(one)),
       );
   }
-  if (!job) return run.finish(recordImageWaits(run));
+  if (!job) return;
   const works: GroupWork[] = [];
   for (const group of groups) works.push(yield* examineGroup(run, job, group, byGroup.get(group.Name) ?? [], current));
   const deploying = current ? continueDeployment(run, works, current) : beginDeployment(run, job, works);
@@ -121,7 +120,6 @@ export function* scheduleSystem(run: EvaluationRun): Generator<void, SchedulerRe
     const waits = run.awaitedPulls.some(({ group }) => group === work.group.Name);
     stopLeftovers(run, { ...work, keepsOldVersion: work.keepsOldVersion || waits }, deploying);
   }
-  return run.finish(recordImageWaits(run));
 }
 
 /** Finds the nodes that need a placement, and stops surplus allocations. */
@@ -152,7 +150,7 @@ function* examineGroup(
   const rollout = keptVersion ? { ...limits, ...NO_UPDATES } : withoutNeedlessCanaries(run.view, limits, release);
   // A release that begins while all old copies are away needs its canaries too.
   const isBeginning = oldVersion !== undefined && !current && !allocs.some((alloc) => isOfVersion(alloc, job));
-  const hasOutdated = outdated.length > existing.retries || isBeginning;
+  const hasOutdated = outdated.some(({ isRetry }) => !isRetry) || isBeginning;
   const canary = rollout.canaries > 0 && !rollout.promoted && (rollout.canarying || hasOutdated);
   const step = nextStep(rollout, canary, { total, deployed, outdated: outdated.length, missing: missing.length });
   const keepsOldVersion = canary || !rollout.mayPlace;

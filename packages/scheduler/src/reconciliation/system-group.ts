@@ -29,10 +29,8 @@ export interface SystemAllocations {
   /** Of the job's version, on a reachable node. */
   readonly current: Allocation[];
   readonly inPlace: Allocation[];
-  /** To be replaced on their nodes. */
-  readonly outdated: { readonly node: Node; readonly previous: Allocation }[];
-  /** How many of `outdated` are replaced only to try their tasks again. */
-  retries: number;
+  /** To be replaced on their nodes. `isRetry`: only to try the same tasks again. */
+  readonly outdated: { readonly node: Node; readonly previous: Allocation; readonly isRetry?: true }[];
   /** Of an older version, on a node that the job no longer matches. */
   readonly unmatched: Allocation[];
   /** Of an older version, on an ineligible node, where they cannot be replaced. */
@@ -54,15 +52,7 @@ export function sortSystemAllocations(run: EvaluationRun, input: SystemGroup): S
   const { job, group, lists, updates } = input;
   reconcileUnreachable(run, input);
   const taken = new Set([...finished(input), ...lists.disconnecting, ...lists.unknown].map(({ NodeID }) => NodeID));
-  const sorted: SystemAllocations = {
-    taken,
-    current: [],
-    inPlace: [],
-    outdated: [],
-    retries: 0,
-    unmatched: [],
-    stranded: [],
-  };
+  const sorted: SystemAllocations = { taken, current: [], inPlace: [], outdated: [], unmatched: [], stranded: [] };
   const closed = poolsClosedTo(run.view, job.Namespace);
   for (const alloc of [...lists.live, ...lists.migrating, ...lists.reconnecting]) {
     const node = run.view.get("nodes", alloc.NodeID);
@@ -78,10 +68,9 @@ export function sortSystemAllocations(run: EvaluationRun, input: SystemGroup): S
     if (isOfVersion(alloc, job)) sorted.current.push(alloc);
     else if (inScope && updatesInPlace(alloc, job, group) && run.feasibility(job, group).canStay(alloc, node)) {
       // A copy that cannot be replaced on its node is worth more than none.
-      if (input.retried.has(alloc) && nodeReady(node) && run.feasibility(job, group).infeasible(node) === null) {
-        sorted.outdated.push({ node, previous: alloc });
-        sorted.retries++;
-      } else sorted.inPlace.push(alloc);
+      if (input.retried.has(alloc) && nodeReady(node) && run.feasibility(job, group).infeasible(node) === null)
+        sorted.outdated.push({ node, previous: alloc, isRetry: true });
+      else sorted.inPlace.push(alloc);
     } else if (!inScope || run.feasibility(job, group).infeasible(node) !== null) sorted.unmatched.push(alloc);
     else if (nodeReady(node)) sorted.outdated.push({ node, previous: alloc });
     else if (node.Status === NodeStatus.ready && !node.DrainStrategy && !isSilentNode(node))
