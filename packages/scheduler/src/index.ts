@@ -23,7 +23,6 @@ export { type InFlight, type PlanFit, planFits } from "./plans/plan-fits.js";
 export { QuotaBudget, quotaOf } from "./nodes/quotas.js";
 export {
   allowsRescheduling,
-  isAbandonedBy,
   isAbandonedIn,
   ownReschedulePolicy,
   rescheduleDecision,

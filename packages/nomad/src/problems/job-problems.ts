@@ -1,6 +1,6 @@
 // Which states of a job's health need a person. A start, a release, a restart and a move pass through bad states too.
 import { awaitedDisksOf, type Finding, schedulesBehind } from "@steppe/leader";
-import { awaitedImagesOf, isAbandonedBy, isFullyRunning } from "@steppe/scheduler";
+import { awaitedImagesOf, isAbandonedIn, isFullyRunning } from "@steppe/scheduler";
 import { namespaceFlag, NS_PER_MS } from "@steppe/shared";
 import { type Change, jobKey, jobKeyOf, type ReadView, rememberedRuns } from "@steppe/state";
 import {
@@ -422,7 +422,7 @@ function causeOf(view: ReadView, evidence: Evidence): Cause | undefined {
   // A copy that has run before the deployment, as after a revert, or has passed it, fails for a cause of its own.
   const hasOwnCause =
     problems.some(({ Kind }) => Kind === "check" || Kind === "restarting") &&
-    current.every((alloc) => alloc.Job.Version === job.Version && !isAbandonedBy(deployment, alloc));
+    current.every((alloc) => alloc.Job.Version === job.Version && !isAbandonedIn(job, deployment, alloc));
   if (deployment?.JobVersion === job.Version && deployment.Status === DeploymentStatus.failed && !hasOwnCause)
     return { Summary: `has a failed deployment of version ${job.Version}` };
   const byId = new Map(current.map((alloc) => [alloc.ID, alloc]));

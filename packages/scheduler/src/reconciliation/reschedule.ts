@@ -61,31 +61,18 @@ export function rescheduleDecision(
 }
 
 /**
- * Whether the deployment of the job's current version has failed, and so keeps the allocation from being rescheduled.
- * An allocation that ran before the deployment, or that it found healthy, is no proof against the version.
- */
-export function isAbandonedBy(deployment: Deployment | undefined, alloc: Allocation): boolean {
-  return (
-    deployment?.Status === DeploymentStatus.failed &&
-    alloc.DeploymentID === deployment.ID &&
-    alloc.CreateIndex >= deployment.CreateIndex &&
-    alloc.DeploymentStatus?.Healthy !== true &&
-    !alloc.DesiredTransition?.ForceReschedule
-  );
-}
-
-/**
- * Like `isAbandonedBy`, for the deployment of `job`. That can also fail before it has replaced all copies that an
- * earlier attempt at the same tasks has left, and their replacements would run the failed version too.
+ * Whether the deployment is that of the job's version, has failed, and so keeps the allocation from being rescheduled.
+ * An allocation that ran before the deployment, or that was found healthy, is no proof against the version.
  */
 export function isAbandonedIn(job: Job, deployment: Deployment | undefined, alloc: Allocation): boolean {
-  if (deployment?.Status !== DeploymentStatus.failed) return false;
-  if (alloc.DeploymentID === deployment.ID) return isAbandonedBy(deployment, alloc);
+  if (deployment?.Status !== DeploymentStatus.failed || deployment.JobVersion !== job.Version) return false;
+  if (alloc.DeploymentStatus?.Healthy === true || alloc.DesiredTransition?.ForceReschedule) return false;
+  if (alloc.DeploymentID === deployment.ID) return alloc.CreateIndex >= deployment.CreateIndex;
+  // The deployment can fail before it has replaced all copies that an earlier attempt at the same tasks has left, and
+  // their replacements would run the failed version too.
   const wasStartedByDeployment = Boolean(alloc.DeploymentID) && alloc.CreateIndex > alloc.Job.JobModifyIndex;
   return (
     wasStartedByDeployment &&
-    alloc.DeploymentStatus?.Healthy !== true &&
-    !alloc.DesiredTransition?.ForceReschedule &&
     job.Meta?.[PROJECT_META] === undefined &&
     Object.hasOwn(deployment.TaskGroups, alloc.TaskGroup) &&
     !needsReplacement(alloc.Job, job, alloc.TaskGroup)

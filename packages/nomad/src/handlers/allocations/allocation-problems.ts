@@ -1,5 +1,5 @@
 // Why an allocation that has been placed does not work. The job's health and `job why` both report these findings.
-import { isAbandonedBy, isAbandonedIn, pendingTasks, rescheduleDecision } from "@steppe/scheduler";
+import { isAbandonedIn, pendingTasks, rescheduleDecision } from "@steppe/scheduler";
 import { NS_PER_MS } from "@steppe/shared";
 import {
   AllocClientStatus,
@@ -82,8 +82,8 @@ export function allocationProblems(facts: ProblemFacts): AllocationProblem[] {
 /** Whether the scheduler will replace a failed allocation without an operator's help. */
 export function willBeRescheduled({ job, deployment, nowMs }: ProblemFacts, alloc: Allocation): boolean {
   if (alloc.ClientStatus !== AllocClientStatus.failed) return false;
+  if (isAbandonedIn(job, deployment, alloc)) return false;
   const own = deployment?.JobVersion === job.Version ? deployment : undefined;
-  if (isAbandonedIn(job, own, alloc)) return false;
   // A dead job has no evaluation left, and only an active deployment creates another.
   if (job.Status === JobStatus.dead && !(own && deploymentActive(own))) return false;
   const policy = findGroup(job, alloc.TaskGroup)?.ReschedulePolicy ?? null;
@@ -155,18 +155,19 @@ function restarting({ allocations, nowMs }: ProblemFacts, alloc: Allocation): Fi
  * that is under way, or why a failed one would not replace the allocation. Otherwise it counts only until the node
  * reports that the allocation has recovered.
  */
-export function hasUnhealthyVerdict({ deployment }: ProblemFacts, alloc: Allocation): boolean {
+export function hasUnhealthyVerdict({ job, deployment }: ProblemFacts, alloc: Allocation): boolean {
   if (alloc.DeploymentStatus?.Healthy !== false) return false;
-  const own = deployment?.ID === alloc.DeploymentID ? deployment : undefined;
-  const isDecisive = own !== undefined && (deploymentActive(own) || isAbandonedBy(own, alloc));
-  return isDecisive || reportedHealth(alloc) !== PresentHealth.healthy;
+  const isBeingDeployed =
+    deployment !== undefined && deployment.ID === alloc.DeploymentID && deploymentActive(deployment);
+  return isBeingDeployed || isAbandonedIn(job, deployment, alloc) || reportedHealth(alloc) !== PresentHealth.healthy;
 }
 
 function unhealthy(facts: ProblemFacts, alloc: Allocation): Finding | undefined {
   if (!hasUnhealthyVerdict(facts, alloc)) return undefined;
   const events = Object.values(alloc.TaskStates ?? {}).flatMap((state) => state?.Events ?? []);
   const reason = events.findLast(({ Type }) => Type === "Alloc Unhealthy")?.DisplayMessage;
-  const hasRecovered = isAbandonedBy(facts.deployment, alloc) && reportedHealth(alloc) === PresentHealth.healthy;
+  const hasRecovered =
+    isAbandonedIn(facts.job, facts.deployment, alloc) && reportedHealth(alloc) === PresentHealth.healthy;
   const now = hasRecovered ? "; it works now, but would not be rescheduled until a new version runs" : "";
   const Message = `its deployment marked it unhealthy${reason ? `: ${detail(reason)}` : ""}${now}`;
   return { Kind: "unhealthy", Task: "", Message };

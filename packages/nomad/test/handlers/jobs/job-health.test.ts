@@ -316,6 +316,26 @@ describe("an allocation that is placed and does not work", () => {
     ]);
   });
 
+  test.each([
+    ["the failed deployment", "d3", 3, true],
+    ["an earlier attempt at the same tasks", "d2", 3, true],
+    ["a failed deployment that a version without one has followed", "d3", 4, false],
+  ])(
+    "a recovered copy of %s is a problem only if it would not be rescheduled",
+    (_, DeploymentID, Version, isListed) => {
+      const recovered = allocation("running", 0, [], {
+        ...{ TaskGroup: "g", DeploymentID, CreateIndex: 10, Job: job({ JobModifyIndex: 9 }) },
+        DeploymentStatus: { Healthy: false },
+        TaskStates: { t: { State: "running", Health: "healthy" } },
+      });
+      const over = { ...deployment("failed"), ID: "d3", CreateIndex: 10 };
+      const facts = { job: job({ Version }), allocations: [recovered], deployment: over, nowMs: NOW_MS };
+      expect(allocationProblems(facts).map(({ Message }) => Message)).toEqual(
+        isListed ? [expect.stringContaining("it works now, but would not be rescheduled")] : [],
+      );
+    },
+  );
+
   test("a service that the scheduler has given up has failed, however often it was rescheduled", () => {
     const more = {
       TaskGroup: "g",
