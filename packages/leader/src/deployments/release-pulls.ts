@@ -6,7 +6,7 @@ import {
   type SchedulerResult,
 } from "@steppe/scheduler";
 import { timestampNs } from "@steppe/shared";
-import { type Change, deploymentOf, jobKey, jobKeyOf } from "@steppe/state";
+import { type Change, deploymentOf, jobKey, jobKeyOf, type ReadView } from "@steppe/state";
 import {
   type Deployment,
   DeploymentStatus,
@@ -23,7 +23,7 @@ import {
 import type { Move, TargetImages } from "../allocations/target-images.js";
 import { jobEvaluation } from "../evaluations/job-evaluation.js";
 import type { LeaderContext } from "../loops/leader-context.js";
-import type { LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
+import type { FullPass, LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
 import { failDeployment } from "./deployment-failure.js";
 import { deploymentEvaluation } from "./deployment-progress.js";
 
@@ -53,12 +53,11 @@ interface Search {
 export class ReleasePulls implements Reconciler {
   readonly name = "release-pulls";
   readonly pace: Pace = { concurrency: 16 };
+  readonly fullPass: FullPass = { keys: jobKeys, hasWork: (key) => this.#lacksRecordedSearch(key) };
   readonly #context: LeaderContext;
   readonly #images: TargetImages;
   /** By the key of the job, and the ID of the outdated allocation. */
   readonly #searches = new Map<string, Map<string, Search>>();
-  /** The keys of the jobs for which an earlier leader was pulling outside a deployment. */
-  readonly #inherited = new Set<string>();
   #queue: LoopQueue | undefined;
 
   constructor(context: LeaderContext, images: TargetImages) {
@@ -71,15 +70,17 @@ export class ReleasePulls implements Reconciler {
     this.#queue = queue;
     for (const deployment of state.scan("deployments"))
       if (imageWaitOf(deployment) !== undefined) queue.enqueue(jobKeyOf(deployment), SLOW_PULL_MS);
-    for (const job of state.scan("jobs"))
-      if (awaitedImagesOf(state, job).some(({ IsPulling }) => IsPulling))
-        this.#inherited.add(jobKey(job.Namespace, job.ID));
-    for (const key of this.#inherited) queue.enqueue(key);
   }
 
   stop(): void {
     this.#searches.clear();
-    this.#inherited.clear();
+  }
+
+  /** Whether an earlier leader was pulling for the job outside a deployment. */
+  #lacksRecordedSearch(key: string): boolean {
+    const { state } = this.#context;
+    const job = this.#searches.has(key) ? undefined : state.get("jobs", key);
+    return job !== undefined && awaitedImagesOf(state, job).some(({ IsPulling }) => IsPulling);
   }
 
   observe(changes: readonly Change[]): void {
@@ -166,10 +167,9 @@ export class ReleasePulls implements Reconciler {
         .filter((pull) => pull.readiness !== "pulling" && !evaluated.has(pull))
         .map((pull) => ({ pull, evaluated })),
     );
-    if (ended.length === 0 && !this.#inherited.has(key))
+    if (ended.length === 0 && !this.#lacksRecordedSearch(key))
       return deployment && (await this.#describe(deployment, searches));
     await propose("evalUpsert", { evaluations: [this.#evaluationOf(job, deployment)] });
-    this.#inherited.delete(key);
     for (const { pull, evaluated } of ended) evaluated.add(pull);
   }
 
@@ -197,6 +197,10 @@ export class ReleasePulls implements Reconciler {
       nowNs: timestampNs(clock.nowMs()),
     });
   }
+}
+
+function* jobKeys(view: ReadView): Generator<string> {
+  for (const { Namespace, ID } of view.scan("jobs")) yield jobKey(Namespace, ID);
 }
 
 const systemNodeOf = ({ job, nodeID }: AwaitedPull): string | undefined =>
