@@ -228,7 +228,7 @@ export class Images {
   #beginPull(first: ImageRequest, name: string, tag: string, known: string | undefined, onEnd: () => void): SharedPull {
     const [cancel, waiting] = [new AbortController(), new Set<ImageRequest>()];
     const request = { ...first, notify: (message: string) => waiting.forEach(({ notify }) => notify(message)) };
-    const watch = new PullWatch(this.#clock, () => this.#probe(target));
+    const watch = new PullWatch(this.#clock, this.#engine, () => this.#probe(target));
     const target: Target = {
       request,
       name,

@@ -4,6 +4,7 @@ import { pipeline, Transform } from "node:stream";
 import { type Clock, inBackground, pause } from "@steppe/shared";
 
 import type { ImageSource } from "../contract/image-source.js";
+import type { Engine } from "../engine/engine.js";
 import { isAboutLayer, type PullProgress } from "../engine/progress.js";
 
 type Send = ImageSource["sendToRegistry"];
@@ -29,6 +30,7 @@ export class PullWatch {
    */
   constructor(
     private readonly clock: Clock,
+    private readonly engine: Pick<Engine, "isKnownAsPodman">,
     probe: () => Promise<unknown>,
   ) {
     this.#progressMs = clock.monotonicMs();
@@ -93,11 +95,14 @@ export class PullWatch {
     }
   }
 
-  /** An engine can be silent for long while it stores the layers, for which it needs no registry. */
+  /**
+   * Docker can be silent for long while it stores the layers, for which it needs no registry. Podman calls a download
+   * complete when it has stored the layer, and does not mention one whose request hangs.
+   */
   get #silentMs(): number {
     const open = [...this.#lines.values()].filter((line) => isAboutLayer(line) && !FINISHED.test(line.status ?? ""));
     const isUnpacking = open.length > 0 && open.every(({ status = "" }) => UNPACKING.test(status));
-    return isUnpacking ? 0 : this.clock.monotonicMs() - this.#progressMs;
+    return isUnpacking && !this.engine.isKnownAsPodman ? 0 : this.clock.monotonicMs() - this.#progressMs;
   }
 
   #noteProgress(): void {

@@ -94,6 +94,11 @@ export class Engine {
     return version;
   }
 
+  /** False until the first request has learnt the engine's version. */
+  get isKnownAsPodman(): boolean {
+    return this.#cached !== undefined && isPodman(this.#cached.version);
+  }
+
   /** @throws `engineRefused` (see `engineStatus`), `engineUnreachable` */
   async json<T>(request: EngineRequest): Promise<T> {
     return await readJson<T>(await this.stream(request), this.endpoint);

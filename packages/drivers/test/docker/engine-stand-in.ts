@@ -10,6 +10,14 @@ export interface StandInRequest {
   readonly body: unknown;
 }
 
+interface StandInOptions {
+  readonly oldest?: string;
+  readonly newest?: string;
+  readonly socket?: string;
+  /** The name by which Podman is told from Docker. */
+  readonly component?: string;
+}
+
 type Answer = (request: StandInRequest, response: http.ServerResponse) => void;
 
 const servers: http.Server[] = [];
@@ -27,7 +35,7 @@ export function closeStandIns(): void {
  */
 export async function startStandIn(
   answer: Answer,
-  { oldest = "1.44", newest = "1.52", socket }: { oldest?: string; newest?: string; socket?: string } = {},
+  { oldest = "1.44", newest = "1.52", socket, component }: StandInOptions = {},
 ): Promise<string> {
   const server = http.createServer((request, response) => void respond(request, response));
   const respond = async (request: http.IncomingMessage, response: http.ServerResponse): Promise<void> => {
@@ -43,7 +51,8 @@ export async function startStandIn(
     if (minor(version) > minor(newest))
       return void fail(`client version ${version} is too new. Maximum supported API version is ${newest}`);
     if (path === "/_ping") return void response.end("OK");
-    const about = { Version: "29.1.3", ApiVersion: newest, MinAPIVersion: oldest, Os: "linux" };
+    const Components = component === undefined ? undefined : [{ Name: component }];
+    const about = { Version: "29.1.3", ApiVersion: newest, MinAPIVersion: oldest, Os: "linux", Components };
     if (path === "/version") return void response.end(JSON.stringify(about));
     const chunks: Buffer[] = [];
     try {

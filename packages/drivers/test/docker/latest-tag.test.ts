@@ -52,7 +52,7 @@ const STALLED = "The pull of `r.example/app` has made no progress for 5s. The im
 const layer = (status: string, current?: number, id = "b") => ({ status, id, progressDetail: { current } });
 
 /** An engine whose pulls report only what the test writes. The registry takes `responseMs` for the agent's requests. */
-async function nodeWith(image: typeof IMAGE | undefined, responseMs = Infinity) {
+async function nodeWith(image: typeof IMAGE | undefined, responseMs = Infinity, options = {}) {
   const pulls: ServerResponse[] = [];
   // The lines come through a socket, and must have arrived before the clock advances.
   const noteLine = jest.spyOn(PullWatch.prototype, "noteLine");
@@ -61,7 +61,7 @@ async function nodeWith(image: typeof IMAGE | undefined, responseMs = Infinity) 
       if (path === "/images/create") return void pulls.push(response);
       if (path === "/images/json") return void response.end(JSON.stringify(image ? [image] : []));
       response.writeHead(image ? 200 : 404).end(JSON.stringify(image ?? {}));
-    }),
+    }, options),
   );
   const clock = new ManualClock();
   const sendToRegistry = jest.fn(
@@ -125,6 +125,14 @@ test.each(
   await node.pass(7, linesAt);
   expect(await until(() => outcome.id)).toBe(IMAGE.Id);
   expect(node.events.at(-1)).toBe(STALLED);
+});
+
+test("a task starts with the node's `latest` if Podman has stored one layer, and the request for another hangs", async () => {
+  const node = await nodeWith(IMAGE, Infinity, { component: "Podman Engine" });
+  const outcome = await node.start(1);
+  // These are all the lines that Podman 4.3 sends in that case.
+  await node.pass(7, (second) => (second === 0 ? [layer("Pulling fs layer"), layer("Download complete")] : []));
+  expect([await until(() => outcome.id), node.events.at(-1)]).toEqual([IMAGE.Id, STALLED]);
 });
 
 test.each(
