@@ -66,8 +66,8 @@ export class EvaluationRun {
   readonly awaitedPulls: AwaitedPull[] = [];
   /** The groups for which `awaitsImages` holds. */
   readonly groupsWithoutImages = new Set<string>();
-  /** The groups of a service in which this plan replaces an outdated copy. */
-  readonly updatedGroups = new Set<string>();
+  /** The groups of a service in which this plan places a copy after a search for its images. */
+  readonly switchedGroups = new Set<string>();
   #recordedImageWaits: readonly AwaitedImages[] | undefined;
   #failures = 0;
   #placed = 0;

@@ -1,7 +1,7 @@
-// A release stops the copies that nothing makes up for only when a node has the images of their replacements:
-// - in a rolling update of a service, the group's last serving copy, beside which no copy is added either;
-// - in a system job, the copy of each node, until that node has the images;
-// - in a service with `max_parallel = 0`, all copies, until the node of one replacement has the images.
+// A release stops working copies only when a node has the images of their replacements. It keeps:
+// - in a service, all copies until the node of one replacement has the images, and adds none;
+// - later in its rolling update, the group's last serving copy, until the node of its own replacement has them;
+// - in a system job, the copy of each node, until that node has them.
 import { versionKey } from "@steppe/state";
 import {
   type Allocation,
@@ -83,9 +83,8 @@ export function imageSearchOf(
     awaitedOn(node, leaving) {
       const status = pulls.find(({ nodeID }) => nodeID === node.ID)?.status;
       if (status === "ready" || !tasks.every((task) => canPullAhead(node, task))) return undefined;
-      if (job.Type === JobType.service)
-        if (isRolling ? hasServingCopy(run, group, [previous, ...leaving]) : hasSwitched(run, job, group))
-          return undefined;
+      if (job.Type === JobType.service && hasSwitched(run, job, group))
+        if (!isRolling || hasServingCopy(run, group, [previous, ...leaving])) return undefined;
       return {
         deploymentID,
         job,
@@ -123,18 +122,28 @@ export function inPullOrder(
 }
 
 /**
- * The group's only copy, if a rolling update has yet to replace it. The first added copy then waits for the images as
- * the replacement would. Otherwise it would take the replacement's turn, and hide a mistyped tag until the deadline.
+ * An outdated copy that works, if the group's rolling update has yet to get its images. The first added copy then waits
+ * as that copy's replacement would. Otherwise it would take its turn, and hide a mistyped tag until the deadline.
  */
-export function onlyOutdatedCopy(run: EvaluationRun, job: Job, group: TaskGroup): Allocation | undefined {
+export function outdatedCopyToJoin(run: EvaluationRun, job: Job, group: TaskGroup): Allocation | undefined {
   if (!usesDeployments(job, group) || pulledTasks(run, job, group).length === 0) return undefined;
-  const [only, other] = run.allocs.filter((one) => presentGroup(one) === group.Name && !terminalStatus(one));
-  return only && !other && !run.usage.stops(only) && needsReplacement(only.Job, job, group.Name) ? only : undefined;
+  if (hasSwitched(run, job, group)) return undefined;
+  return run.allocs.find(
+    (one) =>
+      presentGroup(one) === group.Name &&
+      !terminalStatus(one) &&
+      !run.usage.stops(one) &&
+      mayServeAgain(run, one) &&
+      needsReplacement(one.Job, job, group.Name),
+  );
 }
 
-/** Whether a service's group with `max_parallel = 0` gets no copy of the new version, because one update waits. */
-export const holdsAllCopies = ({ awaitedPulls }: EvaluationRun, { Name }: TaskGroup): boolean =>
-  awaitedPulls.some(({ group, deploymentID }) => group === Name && deploymentID === "");
+/**
+ * Whether a service's group gets no copy of the new version, because its first one waits. If several waited, they would
+ * all choose the same node.
+ */
+export const holdsAllCopies = (run: EvaluationRun, job: Job, group: TaskGroup): boolean =>
+  run.awaitedPulls.some((pull) => pull.group === group.Name) && !hasSwitched(run, job, group);
 
 /**
  * Whether a release that has begun has yet to start a copy of the group, and so to show that a node can get its images.
@@ -226,6 +235,6 @@ const hasServingCopy = ({ view, allocs, usage }: EvaluationRun, group: TaskGroup
       !usage.stops(one) && presentGroup(one) === group.Name && !leaving.includes(one) && isKnownToServe(view, one),
   );
 
-/** Whether this plan has begun to replace the group's copies, or a copy of the new version has started. */
-const hasSwitched = ({ allocs, updatedGroups }: EvaluationRun, job: Job, { Name }: TaskGroup): boolean =>
-  updatedGroups.has(Name) || allocs.some((one) => one.TaskGroup === Name && isOfVersion(one, job) && hasStarted(one));
+/** Whether a copy of the new version has started, or this plan has one that has not had to wait any longer. */
+const hasSwitched = ({ allocs, switchedGroups }: EvaluationRun, job: Job, { Name }: TaskGroup): boolean =>
+  switchedGroups.has(Name) || allocs.some((one) => one.TaskGroup === Name && isOfVersion(one, job) && hasStarted(one));

@@ -9,7 +9,7 @@ import {
   terminalStatus,
 } from "@steppe/structs";
 import { allocationName } from "./allocation-row.js";
-import { holdsAllCopies, imageSearchOf, inPullOrder, nodeWithOldImages, onlyOutdatedCopy } from "./awaited-images.js";
+import { holdsAllCopies, imageSearchOf, inPullOrder, nodeWithOldImages, outdatedCopyToJoin } from "./awaited-images.js";
 import { usesDeployments } from "./deployments.js";
 import { awaitedDiskNode } from "./disk-wait.js";
 import { type EvaluationRun, isChoice } from "../evaluation-run.js";
@@ -33,25 +33,25 @@ export function* placeAll(
   { placements, missing, nextMissing, spare }: GroupChanges,
 ): Generator<void, void> {
   for (const [i, placement] of inPullOrder(run, job, group, placements).entries()) {
-    if (placement.cause === "update" && holdsAllCopies(run, group)) continue;
+    if (placement.cause === "update" && holdsAllCopies(run, job, group)) continue;
     if (run.batchIsFull) return run.deferToNextBatch(group, placements.length - i + missing);
     yield* placeOne(run, job, group, placement, placement.canary ? spare : run.standIns);
     if (i % PLACEMENTS_PER_SLICE === 0) yield;
   }
-  if (holdsAllCopies(run, group)) return;
+  if (holdsAllCopies(run, job, group)) return;
   const withOwnVolume = [
     ...run.volumes.claimsOf(group).map(({ AllocIndex }) => AllocIndex),
     ...run.volumes.csi.indexesWithOwnVolume(job.Namespace, group),
   ];
   const lastClaimed = withOwnVolume.reduce((last, index) => Math.max(last, index), -1);
-  const only = missing > 0 ? onlyOutdatedCopy(run, job, group) : undefined;
+  const joined = missing > 0 ? outdatedCopyToJoin(run, job, group) : undefined;
   for (let left = missing, index = -1; left > 0; left--) {
-    if (only && run.awaitedPulls.some(({ allocID }) => allocID === only.ID)) return;
+    if (joined && holdsAllCopies(run, job, group)) return;
     if (index >= lastClaimed && run.coalesceFailures(group, left)) return;
     if (run.batchIsFull) return run.deferToNextBatch(group, left);
     const placement = nextMissing();
     index = nameIndex({ Name: placement.name });
-    yield* placeOne(run, job, group, placement, run.standIns, left === missing ? only : undefined);
+    yield* placeOne(run, job, group, placement, run.standIns, left === missing ? joined : undefined);
     if (left % PLACEMENTS_PER_SLICE === 0) yield;
   }
 }
@@ -137,7 +137,8 @@ function* placeOne(
   const rescheduleTracker = trackerOf(placement, group, run.context.nowMs);
   const [id, canary] = [run.context.random.uuid(), placement.canary ?? false];
   run.place(job, { id, name, group, deploymentID, canary, previous, rescheduleTracker }, outcome);
-  if (!startsFirst) stopPredecessor(run, group, placement);
+  if (search) run.switchedGroups.add(group.Name);
+  if (!startsFirst) stopPredecessor(run, placement);
 }
 
 /** The claim that ties the copy to a node, and whether it has a volume that the group's other copies do not use. */
@@ -151,10 +152,9 @@ function volumesOf(run: EvaluationRun, job: Job, group: TaskGroup, index: number
   return { claim, hasOwnVolume };
 }
 
-function stopPredecessor(run: EvaluationRun, group: TaskGroup, { previous, cause }: Placement): void {
+function stopPredecessor(run: EvaluationRun, { previous, cause }: Placement): void {
   const reason = STOP_REASONS[cause];
   if (previous && reason !== undefined) run.builder.stop({ alloc: previous, reason });
-  if (cause === "update") run.updatedGroups.add(group.Name);
 }
 
 function queue(run: EvaluationRun, { Name }: TaskGroup): void {

@@ -124,7 +124,7 @@ export const DeploymentStatusDescription = {
   endedInPart: "Finished, except for",
   failedAllocations: "Failed due to unhealthy allocations",
   /** The name of the group and the reason follow. */
-  failedPull: "Failed before it stopped the last serving copy of group",
+  failedPull: "Failed before it stopped an old copy of group",
   progressDeadline: "Failed due to progress deadline",
   pending: "Deployment is pending, waiting for peer region",
   blocked: "Deployment is complete but waiting for peer region",
@@ -137,7 +137,7 @@ export const DeploymentStatusDescription = {
 export const wasReverted = ({ StatusDescription }: Pick<Deployment, "StatusDescription">): boolean =>
   / - rolling (back|forward) to /.test(StatusDescription);
 
-const IMAGE_WAIT = "; the last serving copy of group ";
+const IMAGE_WAIT = "; an old copy of group ";
 
 /** Why a running deployment does not replace a copy yet, if it waits for a pull. Only its description records that. */
 export function imageWaitOf({ Status, StatusDescription }: DescribedStatus): string | undefined {

@@ -5,8 +5,8 @@ import { A, B, BeatingCluster, C, jobOf } from "../nodes/beating-cluster.js";
 import { addWorker } from "../scheduling.js";
 
 const Drivers = { docker: { Detected: true, Healthy: true }, mock_driver: { Detected: true, Healthy: true } };
-const WAIT = "the last serving copy of group g stays until the new node has pulled the images";
-const FAILURE = "Failed before it stopped the last serving copy of group g: the new node cannot get app:2: denied";
+const WAIT = "an old copy of group g stays until the new node has pulled the images";
+const FAILURE = "Failed before it stopped an old copy of group g: the new node cannot get app:2: denied";
 const onNode = (RTarget: string, Weight = 100) => ({
   Affinities: [{ LTarget: "${node.unique.id}", Operand: "=", RTarget, Weight }],
 });
@@ -135,12 +135,54 @@ test("a renamed group waits too", async () => {
   expect(images()).toEqual(["app:2"]);
 });
 
-test("of copies that may all be replaced at once, only the last one waits", async () => {
-  const group = { Count: 3, Update: { MaxParallel: 3 } };
-  await start(version("app:1", group));
-  statuses[A] = "pulling";
-  await release(version("app:2", group));
+test("of copies that may all be replaced at once, all wait for the first pull, and the last one for its own", async () => {
+  const spread = { Count: 3, Update: { MaxParallel: 3 }, Constraints: [{ Operand: "distinct_hosts" }] };
+  await start(version("app:1", { ...spread, Count: 1 }));
+  for (const id of [B, C]) await join(id);
+  await cluster.run(version("app:1", spread));
+  statuses = { [A]: "pulling", [B]: "pulling", [C]: "pulling" };
+  await release(version("app:2", spread));
+  expect(images()).toEqual(["app:1", "app:1", "app:1"]);
+  statuses[pulls[0].node] = "present";
+  await cluster.pass(2);
   expect(images().sort()).toEqual(["app:1", "app:2", "app:2"]);
+});
+
+test.each([
+  [2, 2, 1],
+  [3, 3, 3],
+  [2, 3, 1],
+  [2, 5, 2],
+  [3, 2, 1],
+])("from %i to %i copies with max_parallel = %i, a mistyped tag fails at once", async (before, Count, MaxParallel) => {
+  await start(version("app:1", { Count: before }));
+  await join(B);
+  await release(version("app:2", { Count, Update: { MaxParallel } }));
+  expect(await deployment()).toMatchObject({ Status: "failed", StatusDescription: FAILURE });
+  expect(images()).toEqual(Array(Math.min(before, Count)).fill("app:1"));
+});
+
+test("copies that are replaced together do not all follow the first pull to its node", async () => {
+  const group = { Count: 2, Update: { MaxParallel: 2 } };
+  await start(version("app:1", group));
+  for (const id of [B, C]) await join(id);
+  statuses = { missing: "present" };
+  await release(version("app:2", group));
+  expect([images(), new Set(nodes()).size]).toEqual([["app:2", "app:2"], 2]);
+});
+
+test("once a new copy has started, a copy beside which another serves does not wait", async () => {
+  await start(version("app:1", { Count: 2 }));
+  statuses[A] = "present";
+  await release(version("app:2", { Count: 2 }));
+  statuses[A] = "pulling";
+  const StartedAt = new Date(cluster.clock.nowMs()).toISOString();
+  await cluster.report(cluster.live("web")[images().indexOf("app:2")], "running", {
+    TaskStates: { t: { State: "running", StartedAt, Health: "healthy" } },
+    DeploymentStatus: { Healthy: true, Timestamp: StartedAt },
+  });
+  await cluster.pass(2);
+  expect(images()).toEqual(["app:2", "app:2"]);
 });
 
 test.each([
@@ -203,7 +245,6 @@ test.each([
 });
 
 test.each([
-  ["another copy serves", { Count: 2 }, {}, "docker"],
   ["the job is a batch job", {}, { Type: "batch" }, "docker"],
   ["the job is a Compose project", {}, { Meta: { [PROJECT_META]: "web" } }, "docker"],
   ["no task is a container", {}, {}, "mock_driver"],
