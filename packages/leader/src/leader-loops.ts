@@ -73,6 +73,7 @@ export class LeaderLoops {
   readonly turns = new DisruptionTurns();
   readonly #pending: PendingEvaluations;
   readonly #stranded: MissedEvaluations;
+  readonly #pulls: ReleasePulls;
   readonly #runner: LoopRunner;
   readonly #dryRuns: DryRuns;
   readonly #context: LeaderContext;
@@ -91,7 +92,7 @@ export class LeaderLoops {
     this.#pending = new PendingEvaluations(context, this.broker);
     const { turns } = this;
     const targetImages = new TargetImages(context);
-    const pulls = new ReleasePulls(context, targetImages);
+    const pulls = (this.#pulls = new ReleasePulls(context, targetImages));
     this.#worker = new EvaluationWorker(
       context,
       this.broker,
@@ -208,6 +209,7 @@ export class LeaderLoops {
     return (
       this.broker.paused ||
       this.blocked.isAboutToWake(key) ||
+      runner.has(this.#pulls, key) ||
       state
         .byIndex("evaluations", "byJob", key)
         .some(({ ID, Status }) => Status === EvalStatus.pending || isQueued(ID)) ||
