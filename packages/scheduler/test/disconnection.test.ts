@@ -146,3 +146,27 @@ describe("a client that is cut off", () => {
     expect(state.liveAllocs(job)).toHaveLength(1);
   });
 });
+
+describe("a copy with stop_on_client_after, whose node goes down as its job changes", () => {
+  const group = { Disconnect: { StopOnClientAfter: 60e9 }, Update: { MaxParallel: 2 } };
+
+  test.each([
+    ["a release", [{ task: { Env: { RELEASE: "2" } } }]],
+    ["a lower count, and then a higher one", [{ count: 1 }, { count: 2 }]],
+  ])("is replaced only after that time, also with %s", (_, changes) => {
+    const state = new TestState();
+    const [first, second] = [state.addNode(), state.addNode()];
+    const job = makeJob({ group, count: 2 });
+    state.settle(state.register(job));
+    const old = state.liveAllocs(job).find(({ Name }) => Name === "web.g[1]");
+    // A release takes an unhealthy copy first.
+    for (const alloc of state.liveAllocs(job)) state.report(alloc, "running", alloc !== old);
+    setNode(state, old.NodeID, "down");
+    for (const change of changes) state.settle(state.register(makeJob({ group, count: 2, ...change })));
+    const copies = () => state.liveAllocs(job).filter(({ Name }) => Name === old.Name);
+    expect(copies()).toEqual([]);
+    state.nowMs += 61_000;
+    state.settle(state.evaluation(job));
+    expect(copies()).toMatchObject([{ NodeID: old.NodeID === first.ID ? second.ID : first.ID }]);
+  });
+});
