@@ -150,7 +150,7 @@ function* reconcile(
         stopped: new Map([...stoppingCopies(job, group, allocs), ...diskHolders(job, group, allocs)]),
       });
   // A copy that returns in its own version is no part of the deployment, whose watcher would bring its update about.
-  if (lacksImages && changes.placements.some((placement) => placement.job)) evaluateAgain(run, true);
+  if (rollout.returnsUnchanged && changes.placements.some((placement) => placement.job)) evaluateAgain(run, true);
   // A failed copy whose update is due gets no timer for its reschedule, but that update may wait for a long pull.
   for (const { alloc, atMs } of lacksImages ? lists.later : [])
     if (isProven(run, alloc)) evaluateAt(run, Math.ceil(atMs));
