@@ -85,6 +85,20 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
     expect((await run(scriptOf(seed))).story.join("\n")).toMatch(/job run .* fails: .* does not have the image/);
   });
 
+  test.each([
+    [11, /containers/],
+    [480, /containers/],
+    [597, /whose image is mistyped/],
+  ])("with images from a registry, and seed %i", async (seed, told) => {
+    expect((await run({ ...scriptOf(seed), hasContainers: true })).story.join("\n")).toMatch(told);
+  });
+
+  test("with a lost copy that stays in the catalog for its volume", async () => {
+    expect((await run(scriptOf(570, { steps: [14] }))).story.join("\n")).toMatch(
+      /cache\S+ \w+ on n2 starts.*n2 loses its disk/s,
+    );
+  });
+
   test("with a drain just as a node returns", async () => {
     expect((await run(scriptOf(84))).commands).toContain("nodeDrain");
   });

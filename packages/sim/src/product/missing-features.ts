@@ -13,6 +13,9 @@ const LOOPS: Readonly<Record<string, readonly string[]>> = {
   "cluster-network": ["hasClusterNetwork"],
   deployments: [],
   drainer: [],
+  "release-pulls": ["hasContainers"],
+  "target-images": ["hasContainers"],
+  "drain-targets": ["hasContainers"],
   "rolling-restarts": ["web"],
   "periodic-jobs": ["report"],
   "run-recorder": ["import"],
@@ -52,6 +55,13 @@ export const missingFeatures: readonly Omit<Mutation, "suite">[] = [
     file: "packages/leader/src/deployments/early-revert.ts",
     before: "if (deployment.Status !== DeploymentStatus.running) return [];",
     after: "if (deployment.Status !== DeploymentStatus.running || nowMs > 0) return [];",
+  },
+  {
+    name: "without the wait for images",
+    needs: ["hasContainers"],
+    file: "packages/scheduler/src/reconciliation/awaited-images.ts",
+    before: "if (job.Type === JobType.service && hasSwitched(run, job, group))",
+    after: "if (job.Type === JobType.service)",
   },
   {
     name: "without auto_revert",

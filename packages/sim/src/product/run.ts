@@ -18,6 +18,7 @@ import { Promises } from "./promises/promises.js";
 import { setUpIngress, withDomains } from "./steps/https.js";
 import { withStoredImages } from "./steps/images.js";
 import { asProject } from "./steps/compose.js";
+import { withContainers } from "./steps/containers.js";
 import { oneOf } from "./steps/choices.js";
 import { configureScheduler } from "./steps/commands.js";
 import {
@@ -92,6 +93,7 @@ function assemble(world: World, script: Script): Scenario {
     hasController: script.hasController,
     memoryMB: script.hasSmallNodes ? 3 * MEMORY_MB : AMPLE_MEMORY_MB,
     outsider: script.outsider,
+    hasDocker: script.hasContainers,
     world,
     story,
     observer,
@@ -154,6 +156,7 @@ function defineJobs(world: World, script: Script): SimulatedJob[] {
     .map((name) => must(JOB_KINDS[name], `no job ${name}`)(world.randomFor(`job ${name}`)))
     .map((job) => (script.hasProject && job.needs ? asProject(job, job.needs) : job))
     .map((job) => (script.hasStoredImages ? withStoredImages(job) : job))
+    .map((job) => (script.hasContainers && !(script.hasProject && job.needs) ? withContainers(job) : job))
     .map((job, at) => (script.hasLastOutage && at === 0 ? withShortLostAfter(job) : job))
     .map((job) => (script.hasStopOnClient ? withStopOnClient(job, script.seed % 3 === 0 ? 8 : 4) : job))
     .map((job) => (script.hasSlowStops ? withSlowStop(job) : job))

@@ -77,6 +77,9 @@ export const CPU_MHZ = 100;
 export const MEMORY_MB = 100;
 /** What follows it in a template, and so in its file, is a part of the release. */
 export const COMMENT = "#";
+/** The bug of a release whose image is in no registry, and that image's name. */
+export const MISTYPED = "mistyped";
+export const isMistyped = (image: string): boolean => image.startsWith(`${MISTYPED}:`);
 export const QUOTA = { namespace: "finance", copies: 2 };
 
 /** Names the parts of a task that releases change: its `env`, `config`, `resources` and `template`. */
@@ -101,7 +104,7 @@ export function versionOf({ TaskGroups }: JobFile, groupName: string): Version {
   return {
     release: task ? releaseName(task) : "",
     tag: task?.Services?.[0]?.Tags?.[0] ?? "",
-    isBroken: ["crash", "unhealthy"].includes(task?.Env?.["BUG"] ?? ""),
+    isBroken: ["crash", "unhealthy", MISTYPED].includes(task?.Env?.["BUG"] ?? ""),
     count: group?.Count ?? 0,
   };
 }

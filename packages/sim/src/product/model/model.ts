@@ -41,6 +41,7 @@ export type Incident =
   | "cancelQueue"
   | "deleteClaim"
   | "nodeAway"
+  | "registryAway"
   | "shutdown"
   | "journalLost"
   | "eviction"

@@ -6,12 +6,14 @@ import { inBackground, SteppeError } from "@steppe/shared";
 import type { SimulatedProcess } from "../../process.js";
 import type { Application } from "./application.js";
 import type { SimulatedEngine } from "./engine.js";
+import type { SimulatedImageStore } from "./image-store.js";
 
 /** What the driver needs of its machine. */
 export interface Kernel {
   /** Every start since the machine was new, in order. */
   readonly applications: readonly Application[];
   readonly engine: SimulatedEngine;
+  readonly images: SimulatedImageStore;
   newProcess(): SimulatedProcess;
   launch(task: TaskConfig): Application;
   /** Sends the kill signal. */
@@ -23,16 +25,19 @@ export interface Kernel {
 const START_MS = 30;
 const NO_OUTPUT = new PassThrough();
 
-/** Runs simulated applications as `raw_exec`. Like containers, they outlive the agent and need an engine. */
+/** Runs simulated applications as `raw_exec` or `docker`. They all outlive the agent, and need an engine. */
 export class SimulatedDriver implements Driver {
-  readonly name = "raw_exec";
   readonly defaultKillSignal = "SIGINT";
   readonly inheritsHostVariables = false;
   readonly refreshes = true;
   readonly #kernel: Kernel;
   readonly #agent: SimulatedProcess;
 
-  constructor(kernel: Kernel, agent: SimulatedProcess) {
+  constructor(
+    readonly name: "raw_exec" | "docker",
+    kernel: Kernel,
+    agent: SimulatedProcess,
+  ) {
     this.#kernel = kernel;
     this.#agent = agent;
   }
@@ -47,6 +52,7 @@ export class SimulatedDriver implements Driver {
 
   async start(task: TaskConfig): Promise<TaskHandle> {
     await this.#agent.sleep(START_MS);
+    if (this.name === "docker") await this.#pull(task.config["image"] as string);
     await task.beforeLaunch?.({ supervisorDirectory: `${task.allocationId}/${task.taskName}` });
     this.#requireEngine();
     const application = this.#kernel.launch(task);
@@ -67,6 +73,12 @@ export class SimulatedDriver implements Driver {
   /** The agent calls this only if the engine is away, which has ended all tasks. */
   hasEnded(): Promise<boolean> {
     return Promise.resolve(true);
+  }
+
+  async #pull(image: string): Promise<void> {
+    this.#requireEngine();
+    const failure = await this.#kernel.images.pull(image, this.#agent);
+    if (failure) throw Object.assign(new SteppeError("imageFailed", failure, 500), { recoverable: true });
   }
 
   #requireEngine(): void {

@@ -9,6 +9,7 @@ import type { Story } from "../story/story.js";
 import { Application, MAIN_TASK } from "./application.js";
 import type { Kernel } from "./driver.js";
 import { SimulatedEngine } from "./engine.js";
+import { PULL_MS_MAX, SimulatedImageStore } from "./image-store.js";
 import { AMPLE_MEMORY_MB, type NodeSettings } from "./node-row.js";
 import { SimulatedWatchdog } from "./watchdog.js";
 
@@ -44,6 +45,7 @@ export class Machine implements Kernel {
   readonly applications: Application[] = [];
   /** It stays away through a reboot. */
   readonly engine = new SimulatedEngine();
+  readonly images = new SimulatedImageStore(() => this.random.next() * PULL_MS_MAX);
   readonly watchdog = new SimulatedWatchdog(this, () => this.#world.nowMs);
   /** The data directory. */
   settings: NodeSettings;
@@ -159,8 +161,8 @@ export class Machine implements Kernel {
   eraseDisk(): void {
     for (const stored of [this.journal, this.files, this.disks, this.volumeUses, this.addresses]) stored.clear();
     this.storedClusterNetwork = undefined;
-    const { memoryMB, outsider } = this.settings;
-    this.settings = { ...this.#newSettings(), memoryMB, outsider };
+    const { memoryMB, outsider, hasDocker } = this.settings;
+    this.settings = { ...this.#newSettings(), memoryMB, outsider, hasDocker };
   }
 
   launch(task: TaskConfig): Application {

@@ -32,6 +32,7 @@ import { simulatedMounts } from "./mounts.js";
 import { describeNode } from "./node-row.js";
 import type { StorageSystem } from "./storage-system.js";
 
+const DRIVERS = ["raw_exec", "docker"] as const;
 const WRITE_MS = 1;
 const REPORT_MS = 5000;
 const CONTACT_PATH = /^\/v1\/node\/[^/]+\/(register|heartbeat)\b/;
@@ -88,7 +89,7 @@ export class SimulatedNodeAgent {
       consul: undefined,
       sockaddr: undefined,
     };
-    const drivers = new Map([["raw_exec", new SimulatedDriver(machine, process)]]);
+    const drivers = new Map(DRIVERS.map((name) => [name, new SimulatedDriver(name, machine, process)]));
     this.#killRules = { drivers, maxKillTimeoutMs: 30_000 };
     const context = {
       ...common,

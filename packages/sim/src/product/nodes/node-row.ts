@@ -30,6 +30,7 @@ export interface NodeSettings {
   meta: Readonly<Record<string, string>>;
   memoryMB: number;
   outsider?: Outsider | undefined;
+  hasDocker?: boolean | undefined;
   isDiskLow: boolean;
   /** The names of its dynamic host volumes, by ID. */
   readonly hostVolumes: Map<string, string>;
@@ -39,12 +40,13 @@ export interface NodeSettings {
 export function describeNode(
   name: string,
   address: string,
-  { id, secret, meta, memoryMB, outsider, isDiskLow, hostVolumes }: NodeSettings,
+  { id, secret, meta, memoryMB, outsider, hasDocker, isDiskLow, hostVolumes }: NodeSettings,
   { hasController, isEngineUp }: { readonly hasController: boolean; readonly isEngineUp: boolean },
 ): Node {
   const plugin = { PluginID: CSI_PLUGIN, Healthy: true, RequiresControllerPlugin: true };
   const ControllerInfo = { SupportsAttachDetach: true, SupportsCreateDelete: true };
   const volumes = [...hostVolumes].map(([ID, Name]) => [Name, { ID, Name, Path: `/volumes/${ID}` }] as const);
+  const driver = { Detected: true, Healthy: outsider !== "driver" && isEngineUp };
   const row = decode(NodeSchema, {
     ID: id,
     SecretID: secret,
@@ -66,9 +68,9 @@ export function describeNode(
       ...(isDiskLow && { [DISK_ATTRIBUTES.low]: "/var/lib/steppe" }),
     },
     Drivers: {
-      raw_exec: { Detected: true, Healthy: outsider !== "driver" && isEngineUp },
+      raw_exec: driver,
       // The servers know a failed engine by this name.
-      ...(!isEngineUp && { docker: { Detected: true, Healthy: false } }),
+      ...(((hasDocker === true && outsider !== "driver") || !isEngineUp) && { docker: driver }),
     },
     NodeResources: {
       Cpu: { CpuShares: 8000, TotalCpuCores: 2, ReservableCpuCores: [0, 1] },

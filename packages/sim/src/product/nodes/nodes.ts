@@ -2,7 +2,7 @@ import { NODE_INSTANCE_PATH } from "@steppe/api";
 import type { ApiRequest, ApiResponse } from "@steppe/pipeline";
 import type { NodeAgents } from "@steppe/server-context";
 import { inBackground, must, SteppeError } from "@steppe/shared";
-import { CSI_NODE_PATHS, type CSIControllerCall, type CSIVolumeUse, type Node } from "@steppe/structs";
+import { CSI_NODE_PATHS, type CSIControllerCall, type CSIVolumeUse, type ImagePull, type Node } from "@steppe/structs";
 
 import type { World } from "../../world.js";
 import type { Servers } from "../cluster/servers.js";
@@ -20,6 +20,7 @@ export interface NodesOptions {
   readonly count: number;
   readonly hasController: boolean;
   readonly memoryMB: number;
+  readonly hasDocker?: boolean;
   /** Applies to the last machine. */
   readonly outsider: Outsider | undefined;
   readonly world: World;
@@ -42,10 +43,10 @@ export class Nodes implements NodeAgents {
   readonly #options: NodesOptions;
 
   constructor(options: NodesOptions) {
-    const { count, world, story, observer } = options;
+    const { count, world, story, observer, memoryMB, hasDocker } = options;
     this.#options = options;
     this.machines = Array.from({ length: count }, (_, index) => new Machine(index + 1, world, story, observer));
-    for (const { settings } of this.machines) settings.memoryMB = options.memoryMB;
+    for (const { settings } of this.machines) Object.assign(settings, { memoryMB, hasDocker });
     must(this.machines.at(-1), "there are machines").settings.outsider = options.outsider;
     this.storage = new StorageSystem(story, () => this.running, options.hasController);
   }
@@ -167,6 +168,7 @@ export class Nodes implements NodeAgents {
 
   #respond(machine: Machine, agent: SimulatedNodeAgent, path: string, body: unknown): unknown {
     if (path === NODE_INSTANCE_PATH) return agent.instanceId;
+    if (path === "/v1/client/image-pull") return machine.images.pullAhead(body as ImagePull, agent.process);
     if (path === CSI_NODE_PATHS.controller) return this.storage.call(body as CSIControllerCall);
     if (path === CSI_NODE_PATHS.release) {
       const { AllocID, ExternalID } = body as CSIVolumeUse;

@@ -12,6 +12,7 @@ import type { Problem } from "../model/observations.js";
 import type { Application } from "../nodes/application.js";
 import type { Nodes } from "../nodes/nodes.js";
 import { wrongNames } from "./cluster-network.js";
+import { groupOf } from "./entry.js";
 import { garbage } from "./collection.js";
 import { type CommittedState, describe, isLive } from "./committed-state.js";
 import { wrongDomains } from "./https.js";
@@ -47,6 +48,13 @@ function isAwaitedProxy(view: ReadView, allocID: string): boolean {
   const alloc = view.get("allocations", allocID);
   if (alloc?.JobID !== INGRESS_JOB.ID || alloc.ClientStatus !== "unknown") return false;
   return view.get("nodes", alloc.NodeID)?.Status === "disconnected";
+}
+
+/** Such a copy stays in the catalog until a replacement has started, by docs/operating/nodes.md. */
+function isLostWithVolume(view: ReadView, nodes: Nodes, allocID: string): boolean {
+  const alloc = view.get("allocations", allocID);
+  if (alloc?.ClientStatus !== "lost" || !groupOf(alloc)?.Volumes) return false;
+  return nodes.machineOf(alloc.NodeID) === undefined && nodes.startsOf(alloc.NextAllocation ?? "").length === 0;
 }
 
 function* wrongNodes({ state: { view }, nodes }: Cluster): Generator<Problem> {
@@ -129,8 +137,9 @@ function* wrongServices({ state: { view }, nodes, deregistered }: Cluster): Gene
   }
   const isRunning = (id: string): boolean => services.some(({ allocationId }) => id.includes(allocationId));
   const current = registrations.filter(({ AllocID }) => !isAwaitedProxy(view, AllocID));
+  const kept = registrations.filter(({ AllocID }) => isLostWithVolume(view, nodes, AllocID)).map(({ ID }) => ID);
   for (const id of [...current.map(({ ID }) => ID), ...catalog.map(({ ServiceID }) => ServiceID)])
-    if (!isRunning(id)) yield { rule, text: `${id} is registered, but does not run` };
+    if (!isRunning(id) && !kept.includes(id)) yield { rule, text: `${id} is registered, but does not run` };
 }
 
 function* wrongVolumes({ state: { view }, nodes }: Cluster): Generator<Problem> {

@@ -2,10 +2,11 @@
 import { jobKey, versionsOf } from "@steppe/state";
 import { type Allocation, type Deployment, deploymentActive } from "@steppe/structs";
 
-import { versionOf } from "../model/job-file.js";
+import { isMistyped, versionOf } from "../model/job-file.js";
 import type { Problem } from "../model/observations.js";
 import { describe, isLive } from "./committed-state.js";
 import { type ChangeOf, durationMs, type Entry, groupOf, runTimeMs } from "./entry.js";
+import { imageOf } from "./images.js";
 import { TOLERANCE_MS } from "./retries.js";
 
 const VERDICT = "a verdict has its reason";
@@ -127,7 +128,10 @@ export class DeploymentPromises {
       if (becomes("successful") && healthy.length < DesiredTotal)
         return broken(`succeeds with ${healthy.length} healthy copies of ${Name}`);
     }
-    return becomes("failed") && !this.#mayFail(entry, before, allocs) ? broken("fails before its deadline") : undefined;
+    const lacksImage = isMistyped(imageOf(job)) || after.StatusDescription.includes("connection refused");
+    return becomes("failed") && !lacksImage && !this.#mayFail(entry, before, allocs)
+      ? broken("fails before its deadline")
+      : undefined;
   }
 
   #mayFail(entry: Entry, { ID, JobID, Status, TaskGroups }: Deployment, allocs: readonly Allocation[]): boolean {

@@ -1,9 +1,11 @@
-// Which images the servers keep, by docs/running-jobs/images.md. It reads the rows, and none of the product's indexes.
+// Which images the servers keep, by docs/running-jobs/images.md, and when a release waits for one, by deployments.md.
+// It reads the rows, and none of the product's indexes.
 import type { Change, ReadView } from "@steppe/state";
-import type { Job, StoredImage } from "@steppe/structs";
+import { isSilentNode, type Job, type StoredImage } from "@steppe/structs";
 
 import type { Problem } from "../model/observations.js";
-import type { Entry } from "./entry.js";
+import { describe, isLive } from "./committed-state.js";
+import { type ChangeOf, type Entry, runTimeMs } from "./entry.js";
 
 const RULE = "a version that can run has its image";
 
@@ -30,4 +32,31 @@ export function missingImage({ view }: Entry, change: Change): Problem | undefin
   if (!job || imagesOf(job).length === 0) return undefined;
   if ([...view.scan("images")].some((image) => image.IsComplete && isNamedBy(job, image))) return undefined;
   return { rule: RULE, text: `version ${job.Version} of ${job.ID} names an image that is not stored`, job: job.ID };
+}
+
+/** The image that all groups of a version pull from a registry, or "". */
+export function imageOf({ TaskGroups }: Job): string {
+  const task = TaskGroups[0]?.Tasks[0];
+  return task?.Driver === "docker" ? (task.Config?.["image"] as string) : "";
+}
+
+/** An update stops a copy that works only when a node has the new image, and in a system job only its own node. */
+export function stopWithoutImage(entry: Entry, { before, after }: ChangeOf<"allocations">): Problem | undefined {
+  const { nodes, view, known, state } = entry;
+  if (!before || !after || !isLive(before) || !after.DesiredDescription?.includes("is being updated")) return undefined;
+  const successor = view.get("allocations", after.NextAllocation ?? "");
+  const [image, own] = [successor ? imageOf(successor.Job) : "", nodes.machineOf(after.NodeID)];
+  // A prestart task with `raw_exec` may provide the image.
+  const mayProvide = successor?.Job.TaskGroups[0]?.Tasks.some(({ Lifecycle }) => Lifecycle?.Hook === "prestart");
+  const works = before.DeploymentStatus?.Healthy === true && before.TaskStates?.["app"]?.Health === "healthy";
+  if (image === "" || !own || mayProvide || !works || state.isRecent(runTimeMs(before.ModifyTime))) return undefined;
+  if (
+    !nodes.startsOf(before.ID).at(-1)?.isServing ||
+    isSilentNode(view.get("nodes", after.NodeID)) ||
+    !known.has("nodes", after.NodeID)
+  )
+    return undefined;
+  if ((after.Job.Type === "system" ? [own] : nodes.machines).some(({ images }) => images.has(image))) return undefined;
+  const text = `${describe(after)} stops for ${image}, which has not been pulled`;
+  return { rule: "old copies wait for the images", text, job: after.JobID };
 }

@@ -7,6 +7,7 @@ import type { Problem } from "../model/observations.js";
 import { AMPLE_MEMORY_MB } from "../nodes/node-row.js";
 import { describe, isLive } from "./committed-state.js";
 import { type Entry, groupOf, memoryOf, siblingsOf } from "./entry.js";
+import { imageOf } from "./images.js";
 
 export function wrongNode(entry: Entry, alloc: Allocation): Problem | undefined {
   const rules = entry.model.rules.get(alloc.Job.ParentID || alloc.JobID);
@@ -77,6 +78,8 @@ function betterNode(entry: Entry, alloc: Allocation, rules: JobRules): { node: N
     const hasDisk = previous && hasStarted && !previous.DesiredTransition?.Migrate;
     return because("its sticky disk", hasDisk ? others.find(({ ID }) => ID === previous.NodeID) : undefined);
   }
+  // A return to an earlier image goes where that has run, and a copy that has waited for a pull goes to its node.
+  if (entry.nodes.machineOf(alloc.NodeID)?.images.has(imageOf(alloc.Job))) return undefined;
   const failedOn = (alloc.RescheduleTracker?.Events ?? []).map(({ PrevNodeID }) => PrevNodeID);
   const unused = others.filter(({ ID }) => !failedOn.includes(ID) && siblings.every(({ NodeID }) => NodeID !== ID));
   const [affinity] = group.Affinities ?? [];

@@ -18,7 +18,7 @@ import { DeploymentPromises, missedRevert, wrongScaling, wrongUpdate } from "./d
 import { DisruptionPromises } from "./disruptions.js";
 import { type Entry, KnownRows } from "./entry.js";
 import { wastedCertificate } from "./https.js";
-import { missingImage } from "./images.js";
+import { missingImage, stopWithoutImage } from "./images.js";
 import { earlyReplacement, launchProblem } from "./launches.js";
 import { wrongNode } from "./node-choice.js";
 import { PlacementPromises } from "./placements.js";
@@ -134,6 +134,7 @@ export class Promises implements ApplicationObserver {
       this.#retries.onAllocation(entry, change) ??
       this.#departures.onAllocation(entry, change) ??
       wrongUpdate(entry, change) ??
+      stopWithoutImage(entry, change) ??
       missedRevert(entry, change)
     );
   }

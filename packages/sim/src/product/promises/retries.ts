@@ -118,9 +118,13 @@ function falseSuccess({ nodes, model }: Entry, alloc: Allocation): Problem | und
 function earlyFailure({ nodes }: Entry, alloc: Allocation): Problem | undefined {
   const [task] = groupOf(alloc)?.Tasks ?? [];
   const starts = nodes.startsOf(alloc.ID);
-  const hasGivenUp = alloc.TaskStates?.[task?.Name ?? ""]?.Events?.some(({ Type }) => Type === "Not Restarting");
+  const events = alloc.TaskStates?.[task?.Name ?? ""]?.Events;
+  const hasGivenUp = events?.some(({ Type }) => Type === "Not Restarting");
   if (!hasGivenUp || task?.Templates?.length || !starts.at(-1)?.hasCrashed) return undefined;
-  if (task?.RestartPolicy?.Mode === "fail" && starts.length > task.RestartPolicy.Attempts) return undefined;
+  // A failed pull uses an attempt too.
+  const failedPulls = (events ?? []).filter(({ DriverError }) => DriverError?.startsWith("Failed to pull")).length;
+  if (task?.RestartPolicy?.Mode === "fail" && starts.length + failedPulls > task.RestartPolicy.Attempts)
+    return undefined;
   return { rule: RESTART, text: `${describe(alloc)} has failed after ${starts.length} starts`, job: alloc.JobID };
 }
 

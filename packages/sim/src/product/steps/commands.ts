@@ -3,7 +3,7 @@ import { NS_PER_SECOND } from "@steppe/shared";
 import { jobKey, versionKey } from "@steppe/state";
 import { DEFAULT_SCHEDULER_CONFIG, type Deployment } from "@steppe/structs";
 
-import { type JobFile, MEMORY_MB, QUOTA, versionOf } from "../model/job-file.js";
+import { type JobFile, MISTYPED, MEMORY_MB, QUOTA, versionOf } from "../model/job-file.js";
 import type { Intent } from "../model/model.js";
 import { BAD_VALUE } from "../nodes/application.js";
 import type { Machine } from "../nodes/machine.js";
@@ -17,14 +17,20 @@ const CAPABILITIES = [{ AccessMode: "single-node-writer", AttachmentMode: "file-
 export const jobPath = ({ id, namespace }: Pick<SimulatedJob, "id" | "namespace">, rest = "", query = ""): string =>
   `/v1/job/${encodeURIComponent(id)}${rest}?namespace=${namespace}${query}`;
 
+const BUG_TEXTS: Readonly<Record<string, string>> = {
+  crash: "which crashes",
+  unhealthy: "which fails its check",
+  [MISTYPED]: "whose image is mistyped",
+};
+
 export function runJob(scenario: Scenario, job: SimulatedJob, release: Release): Command {
   const isFirst = !scenario.releases.has(job.id);
   scenario.releases.set(job.id, release);
-  const { bug, tag, count = job.count } = release;
+  const { tag, count = job.count } = release;
   const file = job.specification(release) as JobFile;
   const notes = [
     `release ${versionOf(file, MAIN_GROUP).release}`,
-    bug === "crash" ? "which crashes" : bug && "which fails its check",
+    BUG_TEXTS[file.TaskGroups[0]?.Tasks[0]?.Env?.["BUG"] ?? ""],
     tag && `service tag ${tag}`,
     job.type === "service" && `count = ${count}`,
     isFirst && job.summary,

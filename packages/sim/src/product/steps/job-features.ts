@@ -5,6 +5,7 @@ const SLOW_STOP_MS = 6000;
 
 interface Task {
   readonly Env: object;
+  readonly Config: object;
 }
 
 interface Group {

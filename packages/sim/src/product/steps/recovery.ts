@@ -85,7 +85,8 @@ async function cutOffBusiestNode(scenario: Scenario): Promise<void> {
 
 async function endFaults(scenario: Scenario): Promise<void> {
   const { servers, nodes, story } = scenario.parts;
-  const isInFault = ({ shutdownMs, engine }: Machine): boolean => shutdownMs !== undefined || !engine.isUp;
+  const isInFault = ({ shutdownMs, engine, images }: Machine): boolean =>
+    shutdownMs !== undefined || !engine.isUp || images.isRegistryAway;
   while (nodes.machines.some(isInFault)) await scenario.sleep(POLL_MS);
   story.tell("the faults end");
   servers.environment.faults.quiet = true;

@@ -4,6 +4,7 @@ import { LOG_VERSION } from "@steppe/state";
 import { exponential } from "../../faults.js";
 import type { Outsider } from "../nodes/node-row.js";
 import { chance, oneOf, pick } from "./choices.js";
+import { loseRegistry } from "./containers.js";
 import { stopEngine } from "./engine-faults.js";
 import { FAULT_STEPS, SERVER_FAULTS } from "./fault-steps.js";
 import { deployLate, JOB_STEPS } from "./job-steps.js";
@@ -12,7 +13,7 @@ import { OPERATOR_STEPS } from "./operator-steps.js";
 import type { Step } from "./scenario.js";
 
 const COMMON_STEPS = { ...JOB_STEPS, ...OPERATOR_STEPS, ...FAULT_STEPS };
-export const STEPS: Readonly<Record<string, Step>> = { ...COMMON_STEPS, stopEngine, deployLate };
+export const STEPS: Readonly<Record<string, Step>> = { ...COMMON_STEPS, stopEngine, deployLate, loseRegistry };
 
 /** How much more often a step comes than one that is not listed. */
 const WEIGHTS: Readonly<Record<string, number>> = {
@@ -110,6 +111,8 @@ export interface Script {
   readonly hasEngineFaults: boolean;
   /** Whether each release has a stored image. Only with the fast collector, and never with older servers. */
   readonly hasStoredImages: boolean;
+  /** Whether services and system jobs run images from a registry. Never with stored images, or with older servers. */
+  readonly hasContainers: boolean;
   /** Whether tasks take six seconds to stop. */
   readonly hasSlowStops: boolean;
   /** Whether drivers report exits late. Only tests set it. */
@@ -161,7 +164,13 @@ export function drawScript(seed: number, seconds = 30): Script {
   // This offset leaves the steps of the tests' earlier seeds as they were.
   const hasEngineFaults = chance(seededRandom(seed + 15_699_975), 0.1) && logVersion === LOG_VERSION;
   const hasStoredImages = drawsStoredImages(seed) && logVersion === LOG_VERSION;
-  const ofFeatures = { silenceNode: hasStopOnClient, stopEngine: hasEngineFaults, deployLate: hasStoredImages };
+  const hasContainers = drawsContainers(seed) && logVersion === LOG_VERSION && !hasStoredImages;
+  const ofFeatures = {
+    silenceNode: hasStopOnClient,
+    stopEngine: hasEngineFaults,
+    deployLate: hasStoredImages,
+    loseRegistry: hasContainers,
+  };
   const enabled = [
     ...(narrow?.steps ?? broad),
     ...Object.entries(ofFeatures).flatMap(([name, isOn]) => (isOn ? name : [])),
@@ -194,15 +203,18 @@ export function drawScript(seed: number, seconds = 30): Script {
     hasStopOnClient,
     hasEngineFaults,
     hasStoredImages,
+    hasContainers,
     seconds,
     steps,
     ...features,
   };
 }
 
-/** This offset too leaves the tests' earlier seeds as they were. */
+/** These offsets too leave the tests' earlier seeds as they were. */
 const drawsStoredImages = (seed: number): boolean =>
   drawFeatures(seed).hasFastCollector && chance(seededRandom(seed + 17_063_701), 0.35);
+
+const drawsContainers = (seed: number): boolean => chance(seededRandom(seed + 19_016_724), 0.15);
 
 interface NarrowRun {
   readonly jobs: string[];
