@@ -23,6 +23,7 @@ import {
   type Evaluation,
   findGroup,
   hasEndedInPart,
+  hasStopAfter,
   isLostButMayRun,
   isUnreachableNode,
   type Job,
@@ -139,11 +140,12 @@ function recordsCurrentImageWait(view: ReadView, { ID, AwaitedImages, Namespace,
 
 /** A `compose up` that has started before the stop learns of it from this evaluation, however long the run waits. */
 function recordsLastProjectStop(view: ReadView, evaluation: Evaluation): boolean {
-  const { Namespace, JobID, CreateIndex } = evaluation;
-  const isStop = ({ TriggeredBy }: Evaluation): boolean => TriggeredBy === EvalTrigger.jobDeregister;
-  if (!isStop(evaluation) || !view.get("variables", variableKey(Namespace, projectStatePath(JobID)))) return false;
-  const all = view.byIndex("evaluations", "byJob", jobKeyOf(evaluation));
-  return !all.some((other) => isStop(other) && other.CreateIndex > CreateIndex);
+  const { Namespace, JobID, TriggeredBy, CreateIndex } = evaluation;
+  return (
+    TriggeredBy === EvalTrigger.jobDeregister &&
+    view.get("variables", variableKey(Namespace, projectStatePath(JobID))) !== undefined &&
+    !hasStopAfter(view.byIndex("evaluations", "byJob", jobKeyOf(evaluation)), CreateIndex)
+  );
 }
 
 function recordsCurrentDiskWait(view: ReadView, { ID, AwaitedDisks, Namespace, JobID }: Evaluation): boolean {

@@ -195,6 +195,13 @@ export const evalTerminal = (evaluation: Pick<Evaluation, "Status">): boolean =>
   evaluation.Status === EvalStatus.failed ||
   evaluation.Status === EvalStatus.canceled;
 
+/** Whether one of a job's `evaluations` records a stop or a purge after `index`. */
+export const hasStopAfter = (
+  evaluations: readonly Pick<Evaluation, "TriggeredBy" | "CreateIndex">[],
+  index: number,
+): boolean =>
+  evaluations.some(({ TriggeredBy, CreateIndex }) => TriggeredBy === EvalTrigger.jobDeregister && CreateIndex > index);
+
 /** Whether the deployment has not yet reached a final status. */
 export const deploymentActive = (deployment: Pick<Deployment, "Status">): boolean =>
   deployment.Status !== DeploymentStatus.failed &&

@@ -2,7 +2,7 @@
 import type { RowOf } from "@steppe/api";
 import { isReleasedJob } from "@steppe/compose";
 import { pause, systemClock } from "@steppe/shared";
-import { EvalTrigger } from "@steppe/structs";
+import { hasStopAfter } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
@@ -82,9 +82,7 @@ export class StopWatch {
     const ended = this.#live.filter(
       ({ ID, CreateIndex }) => !jobs.some((job) => job.ID === ID && job.CreateIndex === CreateIndex && !job.Stop),
     );
-    const hasNewStop = evaluations.some(
-      ({ TriggeredBy, CreateIndex }) => TriggeredBy === EvalTrigger.jobDeregister && CreateIndex > this.startIndex,
-    );
+    const hasNewStop = hasStopAfter(evaluations, this.startIndex);
     const isPurged = this.#stateIndex !== undefined && stateIndex !== this.#stateIndex;
     const id = [...(hasNewStop || isPurged ? [this.project] : []), ...ended.map(({ ID }) => ID)].find(
       (each) => !this.#ignored.has(each),

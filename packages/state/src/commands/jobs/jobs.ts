@@ -1,7 +1,7 @@
 import {
   dependencyCycle,
-  EvalTrigger,
   findGroup,
+  hasStopAfter,
   isParameterized,
   isPeriodic,
   isRolloutCoordinated,
@@ -179,10 +179,8 @@ export function checkEnforceIndex(existing: Job | undefined, enforceIndex: numbe
  */
 function checkNoStop(txn: Txn, job: Job, index: number): void {
   const jobID = job.Meta?.[PROJECT_META] ?? job.ID;
-  const isStopped = txn
-    .byIndex("evaluations", "byJob", jobKey(job.Namespace, jobID))
-    .some(({ TriggeredBy, CreateIndex }) => TriggeredBy === EvalTrigger.jobDeregister && CreateIndex > index);
-  if (isStopped) throw errors.jobStopped({ jobID, index });
+  const evaluations = txn.byIndex("evaluations", "byJob", jobKey(job.Namespace, jobID));
+  if (hasStopAfter(evaluations, index)) throw errors.jobStopped({ jobID, index });
 }
 
 /** Copies the counts of existing groups into the new job. */
