@@ -23,7 +23,11 @@ import { requireImages } from "../../rules/images.js";
 import { recordApprovedVersions } from "../../rules/jobs/approved-versions.js";
 import { forgetChildRun, forgetRuns } from "../../rules/jobs/job-history.js";
 import { recordStop, requireNoPreparedJob, supersedePreparedJob } from "../../rules/jobs/multiregion.js";
-import { runningSpecification, type UnreleasedGroups } from "../../rules/jobs/rejected-versions.js";
+import {
+  runningSpecification,
+  UNRELEASED_GROUPS_LOG_VERSION,
+  type UnreleasedGroups,
+} from "../../rules/jobs/rejected-versions.js";
 import { retriedCopies } from "../../rules/jobs/retried-copies.js";
 import { changedSince, type LeaderDecision } from "../../rules/retention.js";
 import { passOnVolumeClaims } from "../../rules/volumes/claim-succession.js";
@@ -205,7 +209,7 @@ export const jobDeregister = command<JobDeregisterPayload, JobWriteResult>({
     submitter: JOB_HISTORY_LOG_VERSION,
     globalStop: MULTIREGION_LOG_VERSION,
     onlyAtIndex: MULTIREGION_LOG_VERSION,
-    unreleased: 9,
+    unreleased: UNRELEASED_GROUPS_LOG_VERSION,
   },
   apply: (txn, payload) => {
     const { namespace, jobID, purge, evaluation, submitTimeNs, submitter, globalStop, onlyAtIndex } = payload;

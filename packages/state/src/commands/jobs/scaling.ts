@@ -10,7 +10,11 @@ import {
 import { errors } from "../../errors.js";
 import { deploymentOf } from "../../rules/jobs/approved-versions.js";
 import { scalePreparedJob } from "../../rules/jobs/multiregion.js";
-import { runningSpecification, type UnreleasedGroups } from "../../rules/jobs/rejected-versions.js";
+import {
+  runningSpecification,
+  UNRELEASED_GROUPS_LOG_VERSION,
+  type UnreleasedGroups,
+} from "../../rules/jobs/rejected-versions.js";
 import { type Evaluation, type Job, jobKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
@@ -47,7 +51,7 @@ export interface JobScaleResult {
 
 /** Changes the count of one group, which creates a new job version, and records a scaling event. */
 export const jobScale = command<JobScalePayload, JobScaleResult>({
-  fieldsSince: { submitter: JOB_HISTORY_LOG_VERSION, unreleased: 9 },
+  fieldsSince: { submitter: JOB_HISTORY_LOG_VERSION, unreleased: UNRELEASED_GROUPS_LOG_VERSION },
   apply: (txn, payload) => {
     const { namespace, jobID, group: name, count, event, evaluation, enforceIndex, submitTimeNs } = payload;
     const key = jobKey(namespace, jobID);

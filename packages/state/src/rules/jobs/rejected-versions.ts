@@ -53,6 +53,9 @@ export interface UnreleasedGroups {
   readonly names: readonly string[];
 }
 
+/** From this log version on, a stop or a new count names its `UnreleasedGroups`. */
+export const UNRELEASED_GROUPS_LOG_VERSION = 9;
+
 /**
  * A stop or a new count makes a version of the job, which is rolled out like any other. If it copied a version whose
  * deployment has failed, is paused or is not proven yet, it would roll that out although nobody has asked for it. So
