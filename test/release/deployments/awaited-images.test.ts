@@ -77,6 +77,8 @@ unlessMissing(missingForDockerMachine).describe("a release whose image cannot be
     await release("b", 1);
     const isListed = async () => (await machine.steppe("cluster health")).output.includes("Job moving runs an image");
     await until(isListed, "the problem");
+    const restart = await machine.steppe("job restart -yes moving");
+    expect(restart).toMatchObject({ code: 1, output: expect.stringContaining("moving.g[0] has not got its image") });
     expect(versionIn("moving")).toEqual(["1"]);
     await machine.startRegistry();
     expect((await machine.steppe("job restart -yes moving")).code).toBe(0);

@@ -1,6 +1,12 @@
-// Whether a release has got its images.
+// Whether a release or a restart has got its images.
 import type { Evaluation } from "@steppe/structs";
-import { describeAwaitedImages, imageWaitRecordOf, outdatedImageReason } from "@steppe/structs/outcomes";
+import {
+  type AllocationFacts,
+  describeAwaitedImages,
+  imageWaitRecordOf,
+  outdatedImageReason,
+  outdatedRestartReason,
+} from "@steppe/structs/outcomes";
 
 import type { Invocation } from "../invocation.js";
 import { byId, jobOf, type NamespacedId } from "../request.js";
@@ -43,11 +49,19 @@ export async function judgeImages({ api }: Invocation, name: NamespacedId): Prom
   if (!job) return DONE;
   for (const alloc of await api.request("listJobAllocations", byId(name))) {
     const reason = outdatedImageReason(job, alloc);
-    if (reason !== undefined)
-      return failed(
-        `Version ${job.Version} of job "${name.ID}" runs, but ${alloc.Name} has not got its image: ${reason}`,
-        `When the registry responds again, pull the image with ${commandFor("restart", name)}`,
-      );
+    if (reason !== undefined) return lacksImage(`Version ${job.Version} of job "${name.ID}" runs`, name, alloc, reason);
   }
   return DONE;
 }
+
+/** The same for a copy that serves after its restart. A replacement has no `before`. */
+export function judgeRestartedImages(job: NamespacedId, now: AllocationFacts, before?: AllocationFacts): Verdict {
+  const reason = outdatedRestartReason(now, before);
+  return reason === undefined ? DONE : { ...lacksImage("The restart is done", job, now, reason), isServing: true };
+}
+
+const lacksImage = (achieved: string, job: NamespacedId, { Name }: AllocationFacts, reason: string): Verdict =>
+  failed(
+    `${achieved}, but ${Name} has not got its image: ${reason}`,
+    `When the registry responds again, pull the image with ${commandFor("restart", job)}`,
+  );

@@ -1,4 +1,4 @@
-import { failureReason, isServing, stopDelayReason } from "@steppe/structs/outcomes";
+import { type AllocationFacts, failureReason, isServing, stopDelayReason } from "@steppe/structs/outcomes";
 import { clientTerminal, hasSucceeded, serverTerminal } from "@steppe/structs/status";
 
 import type { Invocation } from "../invocation.js";
@@ -9,13 +9,15 @@ import { wait, waitingFor } from "./wait.js";
 
 /**
  * Waits until an allocation that was told to stop has done so, and its replacement serves or has done its work. The
- * allocation was running when the command began, so it does not count as stopped if it is lost.
+ * allocation was running when the command began, so it does not count as stopped if it is lost. `judge` checks such a
+ * replacement further.
  */
 export function awaitReplacement(
   invocation: Invocation,
   job: NamespacedId,
   id: string,
   healthyWithinMs = PATIENCE_MS,
+  judge: (replacement: AllocationFacts) => Verdict = () => DONE,
 ): Promise<Verdict> {
   const { api } = invocation;
   const why = `See why with ${commandFor("why", job)}`;
@@ -36,11 +38,11 @@ export function awaitReplacement(
     if (serverTerminal(next)) return failed(`The replacement of ${old.Name} was stopped`, why);
     const hasEnded = clientTerminal(next);
     const stopping = clientTerminal(old) ? undefined : waitingFor(`${old.Name} to stop`, stopDelayReason([old]));
-    if (hasEnded && hasSucceeded(next)) return stopping ?? DONE;
+    if (hasEnded && hasSucceeded(next)) return stopping ?? judge(next);
     const health = `the replacement of ${old.Name} to be healthy`;
     if (hasEnded || next.DeploymentStatus?.Healthy === false || state.hasWaitedFor(health, healthyWithinMs))
       return failed(`The replacement of ${old.Name} has failed: ${failureReason(next)}`, why, next);
     if (stopping) return stopping;
-    return isServing(next) ? DONE : waitingFor(health, job);
+    return isServing(next) ? judge(next) : waitingFor(health, job);
   });
 }

@@ -23,6 +23,8 @@ export interface Verdict {
   readonly allocation?: AllocationFacts | undefined;
   /** A sentence with the command to run next. */
   readonly next?: string;
+  /** The copy serves in spite of the failure, so a restart goes on with the others. */
+  readonly isServing?: true;
 }
 
 export const DONE: Verdict = { code: EXIT.done };

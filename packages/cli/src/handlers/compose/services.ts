@@ -9,12 +9,12 @@ import { findProject } from "../../objects/project-jobs.js";
 import { recordStop } from "../../objects/project-removal.js";
 import { undefinedIfDenied } from "../../objects/resolve.js";
 import { byId } from "../../request.js";
-import { commandFor, EXIT } from "../../waiting/verdict.js";
+import { commandFor, EXIT, worseCode } from "../../waiting/verdict.js";
 import { connectTerminal } from "../allocations/allocation-exec.js";
 import { isTypedByUser } from "../allocations/terminal-choice.js";
 import { stopJob } from "../jobs/job-actions.js";
 import { showJobLogs } from "../jobs/job-logs.js";
-import { restartJob } from "../jobs/job-restart.js";
+import { restartCopies } from "../jobs/job-restart.js";
 import { environmentOf, usesTerminal } from "./command-flags.js";
 import { runJob } from "./commands.js";
 import {
@@ -145,12 +145,14 @@ export async function restart(invocation: Invocation): Promise<number> {
   const tasks = named.sort((a, b) => depthOf(a) - depthOf(b)).map(({ task }) => task.Name);
   if (!project.rows.some(({ ID }) => ID === project.name))
     throw errors.invalid({ reason: `no service of "${project.name}" keeps running: use \`steppe compose run\`` });
+  let worst: number = EXIT.done;
   for (const [at, task] of (tasks.length > 0 ? tasks : [undefined]).entries()) {
-    const code = await restartJob(invocation.with([project.name], { task, yes: true }));
-    if (code === EXIT.done) continue;
+    const { code, isComplete } = await restartCopies(invocation.with([project.name], { task, yes: true }));
+    worst = worseCode(worst, code);
+    if (isComplete) continue;
     const rest = tasks.slice(at + 1);
     if (rest.length > 0) invocation.note(`Not restarted either: ${rest.join(", ")}`);
-    return code;
+    break;
   }
-  return EXIT.done;
+  return worst;
 }

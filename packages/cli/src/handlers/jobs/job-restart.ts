@@ -17,6 +17,7 @@ import { prompt, askForConfirmation } from "../../objects/confirmation.js";
 import { targetJob } from "../../objects/target.js";
 import { isOutage, readThroughOutage } from "../../outage.js";
 import { byId } from "../../request.js";
+import { judgeRestartedImages } from "../../waiting/images.js";
 import { awaitReplacement } from "../../waiting/replacement.js";
 import { judgeUnreachable } from "../../waiting/unreachable.js";
 import {
@@ -41,12 +42,20 @@ const CRASHES_MAX = 3;
 /** A task may crash for a while because a service that it needs is restarting too. */
 const CRASH_PATIENCE_MS = 45_000;
 
+export const restartJob = async (invocation: Invocation): Promise<number> => (await restartCopies(invocation)).code;
+
+interface RestartOutcome {
+  readonly code: number;
+  /** All copies have restarted and serve. The code is still 1 if one of them has not got its image. */
+  readonly isComplete?: boolean;
+}
+
 /**
  * Restarts the job's allocations in batches, in place or by rescheduling. A batch must be healthy again before the next
  * one starts. The servers hold back each restart until the group can spare the copy, unless the operator has chosen
  * batches above `max_parallel`.
  */
-export async function restartJob(invocation: Invocation): Promise<number> {
+export async function restartCopies(invocation: Invocation): Promise<RestartOutcome> {
   const { api, out, verbose, flags } = invocation;
   const onError = flags.text("on-error") ?? "ask";
   if (!["ask", "fail"].includes(onError))
@@ -59,12 +68,13 @@ export async function restartJob(invocation: Invocation): Promise<number> {
   const isChosen = choiceOf(invocation, job);
   const all = await api.request("listJobAllocations", byId(name));
   const running = restartOrder(job, all.filter(isChosen));
-  if (running.length === 0) return report(invocation, nothingToRestart(invocation, job, all.filter(isChosen)));
+  if (running.length === 0)
+    return { code: await report(invocation, nothingToRestart(invocation, job, all.filter(isChosen))) };
   const size = batchSize(flags.text("batch-size") ?? "1", running.length);
   const refusal = refusalOf(job, all, running, size);
-  if (refusal) return report(invocation, refusal);
+  if (refusal) return { code: await report(invocation, refusal) };
   if (!(await askForConfirmation(invocation, `Restart ${running.length} allocation(s) of the job "${name.ID}"?`)))
-    return 1;
+    return { code: EXIT.failed };
   const canPrompt = onError === "ask" && !flags.switch("yes") && process.stdin.isTTY === true;
   let [code, restarted]: [number, number] = [EXIT.done, 0];
   for (let at = 0; at < running.length; at += size) {
@@ -72,7 +82,7 @@ export async function restartJob(invocation: Invocation): Promise<number> {
     out.line(`==> Restarting ${batch.map((one) => idText(one.ID, verbose)).join(", ")}`);
     const verdicts = await Promise.all(batch.map((one) => restartOne(invocation, job, one, batch)));
     for (const verdict of verdicts) code = worseCode(code, await report(invocation, verdict));
-    const done = verdicts.filter((verdict) => verdict === DONE).length;
+    const done = verdicts.filter((verdict) => verdict === DONE || verdict.isServing).length;
     restarted += done;
     if (at + size >= running.length) break;
     if (done < batch.length && !(canPrompt && (await prompt("Continue with the others?")))) break;
@@ -80,11 +90,12 @@ export async function restartJob(invocation: Invocation): Promise<number> {
   }
   if (restarted === running.length) {
     out.line(`==> ${restarted} allocation(s) of "${name.ID}" restarted`);
-    return report(invocation, judgeUnknown(all.filter(isChosen)));
+    const unknown = await report(invocation, judgeUnknown(all.filter(isChosen)));
+    return { code: worseCode(code, unknown), isComplete: unknown === EXIT.done };
   }
   const rest = `${running.length - restarted} of ${running.length} allocation(s)`;
   invocation.note(`${rest} of "${name.ID}" were not restarted, or are not healthy`);
-  return code || EXIT.failed;
+  return { code: code || EXIT.failed };
 }
 
 /** A copy on a disconnected node was left out, and can return as it is. */
@@ -191,13 +202,16 @@ async function restartOne(
   try {
     const before = await readThroughOutage(invocation, () => invocation.api.request("getAllocation", { id }));
     const restart = { job, before, isRolling, healthyWithinMs };
-    if (before.DesiredStatus !== "run") return await awaitReplacement(invocation, job, id, healthyWithinMs);
+    if (before.DesiredStatus !== "run") return await awaitNewCopy(invocation, restart);
     return await (invocation.flags.switch("reschedule") ? replace : restartInPlace)(invocation, restart);
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
     return failed(`${Name} was not restarted: ${errorMessage(error)}`, `See ${commandFor("status", job)}`);
   }
 }
+
+const awaitNewCopy = (invocation: Invocation, { job, before, healthyWithinMs }: Restart): Promise<Verdict> =>
+  awaitReplacement(invocation, job, before.ID, healthyWithinMs, (next) => judgeRestartedImages(job, next));
 
 const budgetText = ({ Name }: Allocation): string => `the group to have enough healthy copies to spare ${Name}`;
 
@@ -244,12 +258,12 @@ async function restartInPlace(invocation: Invocation, restart: Restart): Promise
       case "failed":
         return unhealthy();
       case "done":
-        return DONE;
+        return judgeRestartedImages(job, now, before);
       case "replaced":
         return undefined;
     }
   });
-  return verdict ?? awaitReplacement(invocation, job, id, healthyWithinMs);
+  return verdict ?? awaitNewCopy(invocation, restart);
 }
 
 /** A restart must not happen twice. So the write is repeated only after a refused connection, which sends nothing. */
@@ -267,8 +281,9 @@ async function sendOnce(invocation: Invocation, write: () => Promise<unknown>): 
   if (refusal) throw refusal;
 }
 
-async function replace(invocation: Invocation, { job, before, isRolling, healthyWithinMs }: Restart): Promise<Verdict> {
+async function replace(invocation: Invocation, restart: Restart): Promise<Verdict> {
   const { api, flags } = invocation;
+  const { job, before, isRolling } = restart;
   const query = { no_shutdown_delay: flags.switch("no-shutdown-delay") || undefined, rolling: isRolling || undefined };
   // To stop an allocation twice does no harm.
   const isStopped = await wait(invocation, (state) =>
@@ -280,6 +295,6 @@ async function replace(invocation: Invocation, { job, before, isRolling, healthy
       },
     ),
   );
-  if (isStopped) return awaitReplacement(invocation, job, before.ID, healthyWithinMs);
+  if (isStopped) return awaitNewCopy(invocation, restart);
   return failed(`${before.Name} was not stopped: its group cannot spare it`, `See why with ${commandFor("why", job)}`);
 }

@@ -1,7 +1,7 @@
 // What counts as success, for the commands, the web interface, the health of jobs and the history of runs.
 // This module imports no schema, so that the command line and the browser can load it quickly.
 import type { Allocation } from "../../objects/allocations/allocation.js";
-import type { TaskState } from "../../objects/allocations/task-state.js";
+import type { TaskEvent, TaskState } from "../../objects/allocations/task-state.js";
 import type { AwaitedImages, Evaluation } from "../../objects/evaluations/evaluation.js";
 import type { Dependency } from "../../objects/jobs/dependency.js";
 import type { Job } from "../../objects/jobs/job.js";
@@ -217,6 +217,9 @@ export function describeAwaitedImages({ TaskGroup, NodeID, Failure }: AwaitedIma
 /** Ends the event of a task that starts with an image that its node has pulled earlier, because the pull has failed. */
 export const OUTDATED_IMAGE_SUFFIX = ", and may be outdated";
 
+const outdatedImageTexts = (events: readonly TaskEvent[]): string[] =>
+  events.flatMap(({ DriverMessage: text }) => (text?.endsWith(OUTDATED_IMAGE_SUFFIX) ? text : []));
+
 /**
  * That event's text, if the allocation was created for the job's version, and no start of one of its tasks has got the
  * newest image of its tag. After a failure, the image that the node has is good enough.
@@ -227,11 +230,23 @@ export function outdatedImageReason(
 ): string | undefined {
   if (terminalStatus(alloc) || alloc.CreateIndex <= JobModifyIndex || alloc.RescheduleTracker) return undefined;
   for (const { Events, Restarts } of Object.values(alloc.TaskStates ?? {})) {
-    const reasons = (Events ?? []).flatMap(({ DriverMessage: text }) =>
-      text?.endsWith(OUTDATED_IMAGE_SUFFIX) ? text : [],
-    );
+    const reasons = outdatedImageTexts(Events ?? []);
     // A task keeps only its last events, so after many restarts nothing is known about the first.
     if (reasons.length > Restarts) return reasons.at(-1);
+  }
+  return undefined;
+}
+
+/** That event's text, if it belongs to a task's last start, and `before` does not have that start yet. */
+export function outdatedRestartReason(now: AllocationFacts, before?: AllocationFacts): string | undefined {
+  for (const [task, { Events }] of Object.entries(now.TaskStates ?? {})) {
+    const events = Events ?? [];
+    const start = events.findLastIndex(({ Type }) => Type === "Started");
+    const isEarlier = before?.TaskStates?.[task]?.Events?.some(({ Time }) => Time === events[start]?.Time);
+    if (start < 0 || isEarlier) continue;
+    const previous = events.slice(0, start).findLastIndex(({ Type }) => Type === "Started" || Type === "Restarting");
+    const [reason] = outdatedImageTexts(events.slice(previous + 1, start));
+    if (reason !== undefined) return reason;
   }
   return undefined;
 }
