@@ -35,7 +35,7 @@ export {
 } from "./keyring/recovery-key.js";
 export { sealingKeys } from "./keyring/recipients.js";
 export { openServerKeys, type ServerKeys } from "./keyring/server-keys.js";
-export { decryptItems, encryptItems, type Items, variableContext } from "./keyring/variable-cipher.js";
+export { decryptItems, encryptItems, hasItems, type Items, variableContext } from "./keyring/variable-cipher.js";
 export { decryptRunOutput, encryptRunOutput } from "./keyring/run-output-cipher.js";
 export { canEncryptVolumes, decryptVolume, encryptVolume, volumeToStore } from "./keyring/volume-cipher.js";
 export { WorkloadIdentities } from "./keyring/workload-identities.js";

@@ -42,6 +42,7 @@ class Site {
         expect((await server.ask("PUT", "/v1/jobs", { Job })).status).toBe(200);
       },
       down: () => command("compose", "down", "-p", "shop"),
+      jobstop: () => answeredCall(this.agent, ["job", "stop"], 80, ["shop"]),
       stop: () => server.ask("DELETE", "/v1/job/shop"),
       purge: () => answeredCall(this.agent, ["job", "stop", "-purge", "-detach"], 80, ["shop"]),
       gc: () => new GarbageCollector(server.context).collect(true),
@@ -77,6 +78,8 @@ test.each([
   ["up down", "gc down"],
   ["up down", "gc down gc"],
   ["up down gc", "down gc"],
+  ["up down gc", "jobstop gc"],
+  ["up down gc", "purge gc"],
   ["up down", "down gc up gc"],
   ["up down", "purge gc"],
   ["up down", "purge gc up"],

@@ -32,7 +32,16 @@ export { gossipedRegions, regionServerOf, regionsOf, respondingServers } from ".
 export { leadsToRoot, parseCertificates } from "./tls/chain.js";
 export { Membership } from "./membership/membership.js";
 export { RememberedPeers } from "./membership/remembered-peers.js";
-export { decrypt, encrypt, exportKey, fingerprintOf, importKey, seal, unseal } from "./membership/sealed-box.js";
+export {
+  decrypt,
+  encrypt,
+  exportKey,
+  fingerprintOf,
+  importKey,
+  plaintextBytes,
+  seal,
+  unseal,
+} from "./membership/sealed-box.js";
 export { failureTolerance, type ServerHealth } from "./membership/server-health.js";
 export { ServerReconciler } from "./membership/server-reconciler.js";
 export { RaftDriver } from "./raft/driver.js";

@@ -1,3 +1,4 @@
+import { plaintextBytes } from "@steppe/peers";
 import type { EncryptedVariable } from "@steppe/structs";
 
 import type { Keyring } from "./keyring.js";
@@ -16,6 +17,9 @@ export function encryptItems(
   const { KeyID } = keyring.active();
   return { KeyID, Data: keyring.encrypt(KeyID, JSON.stringify(items), variableContext(namespace, path)) };
 }
+
+/** Only a lock creates a variable without items. */
+export const hasItems = ({ Data }: EncryptedVariable): boolean => plaintextBytes(Data) > "{}".length;
 
 /** Decrypts a variable's items. Null for a variable without data. @throws `keyUnavailable` */
 export function decryptItems(

@@ -1,9 +1,10 @@
 // How the jobs and the state of a Compose project are found in a cluster.
-import type { RowOf } from "@steppe/api";
-import { StatusError } from "@steppe/shared";
+import type { ResponseOf, RowOf } from "@steppe/api";
 import type * as structs from "@steppe/structs";
 
 import type { Connection } from "../connection.js";
+import type { NamespacedId } from "../request.js";
+import { undefinedIfDenied } from "./resolve.js";
 
 export type ProjectJobRow = RowOf<"listJobs">;
 
@@ -15,6 +16,10 @@ const PREFIX_LENGTH = 56;
 /** The variable with a project's key, its node, and the lock that one run at a time holds. */
 export const statePath: typeof structs.projectStatePath = (project) => `nomad/jobs/${project}/~compose`;
 
+/** A run that has only taken the lock has made the variable without items. */
+export const hasItems = (state: Pick<ResponseOf<"getVariable">, "Items"> | undefined): boolean =>
+  Object.keys(state?.Items ?? {}).length > 0;
+
 export const projectOf = (job: Pick<ProjectJobRow, "Meta">): string | undefined => job.Meta?.[PROJECT_META];
 
 /** The jobs whose IDs could be those of the project. */
@@ -22,11 +27,19 @@ export const jobsNear = (api: Connection, project: string): Promise<ProjectJobRo
   api.request("listJobs", { query: { prefix: project.slice(0, PREFIX_LENGTH), meta: true } });
 
 /** The project's jobs. None, if the name is no project's, is that of several, or the token cannot list jobs. */
-export async function findProject(api: Connection, project: string): Promise<ProjectJobRow[]> {
-  const near = await jobsNear(api, project).catch((error: unknown) => {
-    if (error instanceof StatusError && error.statusCode === 403) return [];
-    throw error;
-  });
-  const jobs = near.filter((job) => projectOf(job) === project);
-  return jobs.every(({ Namespace }) => Namespace === jobs[0]?.Namespace) ? jobs : [];
+export const findProject = async (api: Connection, project: string): Promise<ProjectJobRow[]> =>
+  (await lookUpProject(api, project))?.jobs ?? [];
+
+/** Like `findProject`, with the namespace. A name that no job has can be that of a project without jobs. */
+export async function lookUpProject(
+  api: Connection,
+  ID: string,
+): Promise<{ project: NamespacedId; jobs: ProjectJobRow[] } | undefined> {
+  const near = await jobsNear(api, ID).catch(undefinedIfDenied);
+  if (near === undefined) return undefined;
+  const jobs = near.filter((job) => projectOf(job) === ID);
+  const Namespace = jobs[0]?.Namespace ?? (api.namespace || "default");
+  const isFree = ID !== "" && Namespace !== "*" && !near.some((job) => job.ID === ID);
+  const isProject = jobs.length > 0 ? jobs.every((job) => job.Namespace === Namespace) : isFree;
+  return isProject ? { project: { ID, Namespace }, jobs } : undefined;
 }

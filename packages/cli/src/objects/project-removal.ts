@@ -3,7 +3,7 @@ import { jobValuesPrefix } from "@steppe/structs";
 
 import type { Invocation } from "../invocation.js";
 import { byId, type NamespacedId } from "../request.js";
-import { findProject, jobsNear, type ProjectJobRow, projectOf, statePath } from "./project-jobs.js";
+import { findProject, hasItems, jobsNear, type ProjectJobRow, projectOf, statePath } from "./project-jobs.js";
 import { undefinedIfDenied } from "./resolve.js";
 
 /** The end of the paths that the translation makes. Somebody else's variable is never deleted. */
@@ -70,6 +70,16 @@ export async function recordStop({ api }: Invocation, { ID, Namespace }: Namespa
   const namesake = (await jobsNear(api, ID)).find((job) => job.ID === ID && job.Namespace === Namespace);
   if (namesake && projectOf(namesake) !== ID) return false;
   return Boolean((await api.request("deregisterJob", byId({ ID, Namespace }))).EvalID);
+}
+
+/** Like `recordStop`, for a name without any job. Only the variable shows that it is a project's. */
+export async function recordJoblessStop(invocation: Invocation, project: NamespacedId): Promise<boolean> {
+  const request = { path: statePath(project.ID), query: { namespace: project.Namespace } };
+  // For a token that may only stop, the servers' response decides.
+  const state = await invocation.api.find("getVariable", request).catch((error) => undefinedIfDenied(error) ?? null);
+  if (state === undefined || !(await recordStop(invocation, project).catch(undefinedIfDenied))) return false;
+  // A first run that has lost its lock is probably dead. If it is only suspended, the stop has cancelled it.
+  return state === null || hasItems(state) || Boolean(state.Lock);
 }
 
 /**

@@ -32,6 +32,7 @@ import {
   isGarbageEvaluation,
   isGarbageJob,
   isGarbageNode,
+  isGarbageVariable,
   jobThresholds,
 } from "./garbage.js";
 import { changedImageRecords } from "./image-records.js";
@@ -56,7 +57,7 @@ const INTERVAL_MS = 300e3;
 const ROWS_PER_COMMAND = 500;
 const ROWS_PER_SLICE = 1000;
 
-/** Deletes finished jobs, allocations, evaluations, deployments and nodes, by the rules in `garbage.ts`. */
+/** Deletes finished jobs, allocations, evaluations, deployments, nodes and variables, by the rules in `garbage.ts`. */
 export class GarbageCollector implements Reconciler {
   readonly name = "garbage-collector";
   readonly pace: Pace;
@@ -93,6 +94,11 @@ export class GarbageCollector implements Reconciler {
     const [thresholds, nowMs] = [isForced ? FORCED : this.#thresholds, this.#context.clock.nowMs()];
     const awaitedNodes = findAwaitedNodes(this.#context.state);
     return { thresholds, nowMs, awaitedNodes, dependedOn, deletedJobs, copyRecords: new CopyRecords(nowMs) };
+  }
+
+  async #deleteVariables(rows: readonly RowOf<"variables">[]): Promise<void> {
+    for (const { Namespace: namespace, Path: path, ModifyIndex: checkIndex } of rows)
+      await this.#context.propose("variableDelete", { namespace, path, checkIndex, lockID: "" });
   }
 
   /** Rows that keep others, as a node keeps its lost allocations, are deleted first, so that one run deletes both. */
@@ -154,6 +160,7 @@ export class GarbageCollector implements Reconciler {
       await history?.keepRuns(rows.map(jobKeyOf), silentNodes);
       await history?.keepAllocationEvents(rows);
     });
+    await sweep("variables", isGarbageVariable, (rows) => this.#deleteVariables(rows));
     await sweep("evaluations", isGarbageEvaluation, (rows, decidedAt) =>
       propose("evalDelete", { evalIDs: idsOf(rows), allocIDs: [], decidedAt }),
     );
@@ -168,10 +175,7 @@ export class GarbageCollector implements Reconciler {
       "catalogIndexes",
       (view, { Subject }) => isUnusedCatalogIndex(view, Subject),
       (rows) => propose("catalogIndexCollect", { subjects: rows.map(({ Subject }) => Subject) }),
-    ).catch((error: unknown) => {
-      // These rows stay until all servers are upgraded.
-      if (!(error instanceof SteppeError) || error.code !== "olderServer") throw error;
-    });
+    ).catch(ignoreOlderServer);
   }
 }
 
@@ -196,6 +200,11 @@ class Dependencies {
     for (const group of job.TaskGroups)
       for (const { Namespace, Job: id } of dependenciesOf(job, group.Name)) this.targets.add(jobKey(Namespace, id));
   }
+}
+
+/** Rows whose command an older server lacks stay until all servers are upgraded. */
+function ignoreOlderServer(error: unknown): void {
+  if (!(error instanceof SteppeError) || error.code !== "olderServer") throw error;
 }
 
 function mayLeaveFiles(alloc: Allocation): boolean {

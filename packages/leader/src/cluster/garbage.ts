@@ -1,3 +1,4 @@
+import { hasItems } from "@steppe/access";
 import { hasSlot, lostWithNode, wasDrainedInOutage } from "@steppe/scheduler";
 import { NS_PER_MS, NS_PER_SECOND } from "@steppe/shared";
 import {
@@ -17,6 +18,7 @@ import {
   type Deployment,
   deploymentActive,
   disconnectPolicy,
+  type EncryptedVariable,
   evalTerminal,
   EvalTrigger,
   imageWaitRecordOf,
@@ -146,6 +148,14 @@ function recordsLastProjectStop(view: ReadView, evaluation: Evaluation): boolean
     view.get("variables", variableKey(Namespace, projectStatePath(JobID))) !== undefined &&
     !hasStopAfter(view.byIndex("evaluations", "byJob", jobKeyOf(evaluation)), CreateIndex)
   );
+}
+
+/** What a Compose project's first run leaves if it is killed before its first write. */
+export function isGarbageVariable(_: ReadView, variable: EncryptedVariable, run: CollectionRun): boolean {
+  const { Path, Lock, ModifyTime, FreeAtMs } = variable;
+  if (Lock || hasItems(variable) || Path !== projectStatePath(Path.split("/")[2] ?? "")) return false;
+  // The expiry of a lock sets only `FreeAtMs`.
+  return olderThan(run, Math.max(ModifyTime, FreeAtMs * NS_PER_MS), run.thresholds.evaluationMs);
 }
 
 function recordsCurrentDiskWait(view: ReadView, { ID, AwaitedDisks, Namespace, JobID }: Evaluation): boolean {

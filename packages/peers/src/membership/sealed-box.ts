@@ -25,6 +25,9 @@ export function encrypt(key: Uint8Array, plaintext: Uint8Array, context: string)
   return Buffer.concat([nonce, cipher.update(plaintext), cipher.final(), cipher.getAuthTag()]).toString("base64");
 }
 
+/** The length of what `encrypt` was given, which is known without the key. */
+export const plaintextBytes = (box: string): number => Buffer.byteLength(box, "base64") - NONCE_BYTES - TAG_BYTES;
+
 /** Throws if the key or the context is wrong, or the data was modified. */
 export function decrypt(key: Uint8Array, box: string, context: string): Buffer {
   const bytes = Buffer.from(box, "base64");

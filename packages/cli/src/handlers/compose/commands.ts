@@ -23,7 +23,7 @@ import { Observer, planOf } from "./observer.js";
 import { splitWarnings } from "./progress.js";
 import { Project, type Selection } from "./project.js";
 import { Release } from "./release.js";
-import { runRelease } from "./run.js";
+import { type Run, runRelease } from "./run.js";
 import { StopWatch } from "./stop-watch.js";
 import { backupChanges } from "./storage.js";
 import { changedValues, missingValues } from "./values.js";
@@ -44,8 +44,14 @@ export async function runJob(invocation: Invocation, selection?: Selection): Pro
   // The lock is a variable below the job's path, which a foreign job must not get.
   const reason = foreignJobReason(project.translate(), await jobsNear(invocation.api, project.name));
   if (reason !== undefined) throw errors.invalid({ reason });
-  await stops.during((signal) => buildImages(project, { pushes: true, signal }));
-  return runRelease(invocation, project.name, (run) => new Release(project, run).perform(), stops);
+  const build = (): Promise<void> => stops.during((signal) => buildImages(project, { pushes: true, signal }));
+  // A stop finds a project without jobs by its variable, which the lock creates. So a first run builds under the lock.
+  if (!stops.isFirstRun) await build();
+  const release = async (run: Run): Promise<number> => {
+    if (stops.isFirstRun) await build();
+    return new Release(project, run).perform();
+  };
+  return runRelease(invocation, project.name, release, stops);
 }
 
 /** The job as the last of `steps` registers it. A batch job that none registers stays as it is. */

@@ -8,7 +8,7 @@ import { namespaceFlag } from "@steppe/shared";
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
 import { type HeldLock, isConflict, keep, keepUntilStopped, release } from "../../objects/held-lock.js";
-import { statePath } from "../../objects/project-jobs.js";
+import { hasItems, statePath } from "../../objects/project-jobs.js";
 import { isOutage } from "../../outage.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
 import { withPolicyHint } from "./project.js";
@@ -37,7 +37,7 @@ export class ProjectLock {
   constructor(
     private readonly invocation: Invocation,
     private readonly project: string,
-    readonly held: HeldLock,
+    private readonly held: HeldLock,
     private readonly earlierRunID: string | undefined,
   ) {}
 
@@ -96,8 +96,14 @@ export async function withProjectLock<T>(
   stops: StopWatch,
   work: (lock: ProjectLock) => Promise<T>,
 ): Promise<T> {
-  const lock = await stops.during((signal) => acquire(invocation, project, signal));
-  const { held } = lock;
+  const { held, variable } = await stops.during((signal) => acquire(invocation, project, signal));
+  const lock = new ProjectLock(invocation, project, held, variable.Items?.[RUN_ITEM]);
+  stops.watchState(variable.CreateIndex);
+  const unlock = async (): Promise<void> => {
+    await release(invocation, held);
+    // The servers collect what this misses.
+    if (!hasItems(variable)) await deleteIfUnused(invocation, held).catch(() => undefined);
+  };
   const stopped = new AbortController();
   const renewals = keepUntilStopped(invocation, held, stopped.signal);
   const interrupt = (signal: (typeof SIGNALS)[number]): void => {
@@ -106,7 +112,7 @@ export async function withProjectLock<T>(
       "Interrupted. What has begun goes on in the cluster. Run the same command again to finish the release",
     );
     stopped.abort();
-    void release(invocation, held).then(() => process.exit(128 + constants.signals[signal]));
+    void unlock().then(() => process.exit(128 + constants.signals[signal]));
   };
   for (const signal of SIGNALS) process.once(signal, interrupt);
   try {
@@ -115,11 +121,22 @@ export async function withProjectLock<T>(
     stopped.abort();
     await renewals;
     for (const signal of SIGNALS) process.off(signal, interrupt);
-    if (lock.isHeld) await release(invocation, held);
+    if (lock.isHeld) await unlock();
   }
 }
 
-function acquire(invocation: Invocation, project: string, signal: AbortSignal): Promise<ProjectLock> {
+/** A first run that has written nothing leaves no variable, which would keep its namespace from being deleted. */
+async function deleteIfUnused({ api }: Invocation, { path }: HeldLock): Promise<void> {
+  const variable = await api.find("getVariable", { path });
+  if (variable && !hasItems(variable))
+    await api.request("deleteVariable", { path, query: { cas: variable.ModifyIndex } });
+}
+
+function acquire(
+  invocation: Invocation,
+  project: string,
+  signal: AbortSignal,
+): Promise<{ held: HeldLock; variable: StateVariable }> {
   const { api } = invocation;
   const path = statePath(project);
   // With an ID of its own, the request can be repeated.
@@ -130,8 +147,7 @@ function acquire(invocation: Invocation, project: string, signal: AbortSignal): 
     signal.throwIfAborted();
     try {
       const variable = await api.request("putVariable", request);
-      const held = { path, namespace: api.namespace, lock };
-      return new ProjectLock(invocation, project, held, variable.Items?.[RUN_ITEM]);
+      return { held: { path, namespace: api.namespace, lock }, variable };
     } catch (error) {
       if (isOutage(error)) throw error;
       if (!isConflict(error)) throw withPolicyHint(invocation.api, error, project);

@@ -5,9 +5,6 @@ import { dependencyDepths } from "@steppe/structs/outcomes";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
-import { findProject } from "../../objects/project-jobs.js";
-import { recordStop } from "../../objects/project-removal.js";
-import { undefinedIfDenied } from "../../objects/resolve.js";
 import { byId } from "../../request.js";
 import { commandFor, EXIT, worseCode } from "../../waiting/verdict.js";
 import { connectTerminal } from "../allocations/allocation-exec.js";
@@ -45,14 +42,8 @@ export function up(invocation: Invocation): Promise<number> {
 }
 
 export async function down(invocation: Invocation): Promise<number> {
-  const { name, rows } = await readProject(invocation, { changes: "all" });
-  if (rows.length > 0) return stopJob(invocation.with([name]));
-  const project = { ID: name, Namespace: invocation.api.namespace ?? "default" };
-  if (!(await recordStop(invocation, project).catch(undefinedIfDenied))) throw noProject(invocation, name);
-  // A run may have registered a job just before that stop.
-  if ((await findProject(invocation.api, name)).length > 0) return stopJob(invocation.with([name]));
-  invocation.note(`The project "${name}" has no job. A run that has started before this command does not start it`);
-  return EXIT.done;
+  const { name } = await readProject(invocation, { changes: "all" });
+  return stopJob(invocation.with([name]), () => Promise.reject(noProject(invocation, name)));
 }
 
 export async function logs(invocation: Invocation): Promise<number> {

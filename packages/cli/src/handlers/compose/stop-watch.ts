@@ -6,7 +6,7 @@ import { hasStopAfter } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
-import { jobsNear, type ProjectJobRow, statePath } from "../../objects/project-jobs.js";
+import { hasItems, jobsNear, type ProjectJobRow, statePath } from "../../objects/project-jobs.js";
 import { undefinedIfDenied } from "../../objects/resolve.js";
 
 const POLL_MS = 2000;
@@ -17,13 +17,14 @@ interface Rows {
   readonly evaluations: readonly RowOf<"listJobEvaluations">[];
   /** The `CreateIndex` of that variable, which a purge can delete. */
   readonly stateIndex: number | undefined;
+  readonly hasState: boolean;
 }
 
 async function readRows({ api }: Invocation, project: string): Promise<Rows> {
   const evaluations = await api.request("listJobEvaluations", { id: project });
   // The request for the lock explains a denial.
   const state = await api.find("getVariable", { path: statePath(project) }).catch(undefinedIfDenied);
-  return { evaluations, stateIndex: state?.CreateIndex, jobs: await jobsNear(api, project) };
+  return { evaluations, stateIndex: state?.CreateIndex, hasState: hasItems(state), jobs: await jobsNear(api, project) };
 }
 
 export class StopWatch {
@@ -31,25 +32,33 @@ export class StopWatch {
   readonly #live: readonly ProjectJobRow[];
   /** A stop's evaluation with a higher index ends the run. Each registration has the servers check that too. */
   readonly startIndex: number;
-  readonly #stateIndex: number | undefined;
+  /** No run had written the project's variable at the start. So only a run that has the lock keeps it in existence. */
+  readonly isFirstRun: boolean;
+  #stateIndex: number | undefined;
   readonly #ignored = new Set<string>();
 
   private constructor(
     private readonly invocation: Invocation,
     private readonly project: string,
-    { jobs, evaluations, stateIndex }: Rows,
+    { jobs, evaluations, stateIndex, hasState }: Rows,
   ) {
     const own = jobs.filter((job) => isReleasedJob(job, project));
     const main = own.filter(({ ID }) => ID === project);
     // Beside a main job, the stop of a schedule is only a pause.
     this.#live = (main.length > 0 ? main : own).filter(({ Stop, Status }) => !Stop && Status !== "dead");
     this.startIndex = evaluations.reduce((index, { CreateIndex }) => Math.max(index, CreateIndex), 0);
-    this.#stateIndex = stateIndex;
+    this.isFirstRun = !hasState;
+    if (hasState) this.#stateIndex = stateIndex;
   }
 
   /** Call this before anything that takes time: a build, a pull, the wait for the lock. */
   static async begin(invocation: Invocation, project: string): Promise<StopWatch> {
     return new StopWatch(invocation, project, await readRows(invocation, project));
+  }
+
+  /** For the variable that the run has locked. Without it no stop would be recorded, so its deletion ends the run. */
+  watchState(createIndex: number): void {
+    this.#stateIndex ??= createIndex;
   }
 
   /** For a job that the run removes itself. */

@@ -9,7 +9,7 @@ import { keyAndValue } from "../../flags.js";
 import { idText, timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { findCollectedJob } from "../../objects/collected-job.js";
-import { findProject, type ProjectJobRow, projectOf } from "../../objects/project-jobs.js";
+import { findProject, lookUpProject, type ProjectJobRow, projectOf } from "../../objects/project-jobs.js";
 import { resolveJob, undefinedIfDenied } from "../../objects/resolve.js";
 import { targetJob } from "../../objects/target.js";
 import { byId, type NamespacedId } from "../../request.js";
@@ -40,7 +40,8 @@ async function follow(
 /** It loads all of `@steppe/structs`, which the stop of one plain job does not need. */
 const stopOrder = () => import("./stop-order.js");
 
-export async function stopJob(invocation: Invocation): Promise<number> {
+/** `stopOther` gets each name that is no Compose project's. */
+export async function stopJob(invocation: Invocation, stopOther = stopOne): Promise<number> {
   if (invocation.flags.switch("queued")) return stopQueued(invocation);
   const stopping: Stopping[] = [];
   // After a purge, a repeated ID would be taken for the prefix of another job.
@@ -51,9 +52,9 @@ export async function stopJob(invocation: Invocation): Promise<number> {
       : names.map((given) => ({ given, dependents: [] }));
   for (const { given, dependents } of stops) {
     if (dependents.length > 0) await (await stopOrder()).awaitExits(invocation, dependents);
-    const jobs = await findProject(invocation.api, given);
-    const project = jobs[0] && { ID: given, Namespace: jobs[0].Namespace };
-    stopping.push(...(await (project ? stopProject(invocation, project, jobs) : stopOne(invocation, given))));
+    const found = await lookUpProject(invocation.api, given);
+    const ofProject = found && (await stopProject(invocation, found.project, found.jobs));
+    stopping.push(...(ofProject ?? (await stopOther(invocation, given))));
   }
   // These waits come last, so that a task that takes long to stop delays only the jobs that it needs.
   const verdicts: Verdict[] = [];
@@ -63,21 +64,26 @@ export async function stopJob(invocation: Invocation): Promise<number> {
   return worst;
 }
 
-/** Resolves with the jobs whose tasks the command has to wait for. */
+/** Resolves with the jobs whose tasks the command has to wait for, or with undefined if there is no such project. */
 async function stopProject(
   invocation: Invocation,
   project: NamespacedId,
   listed: readonly ProjectJobRow[],
-): Promise<Stopping[]> {
+): Promise<Stopping[] | undefined> {
   const removal = await import("../../objects/project-removal.js");
   const isMain = ({ ID }: ProjectJobRow): boolean => ID === project.ID;
   await removal.stopRuns(invocation, project.ID, listed);
   const stopping: Stopping[] = [];
   // A Compose project may have only batch jobs left.
   if (listed.some(isMain)) stopping.push(...(await stopOne(invocation, project.ID)));
-  else await removal.recordStop(invocation, project);
+  else if (listed.length > 0) await removal.recordStop(invocation, project);
+  else if (!(await removal.recordJoblessStop(invocation, project))) return undefined;
   const jobs = await removal.withLateJobs(invocation, project, listed);
   if (!listed.some(isMain) && jobs.some(isMain)) stopping.push(...(await stopOne(invocation, project.ID)));
+  if (jobs.length === 0)
+    invocation.note(
+      `The project "${project.ID}" has no job. A run that has started before this command does not start it`,
+    );
   // That includes dead jobs, whose lost copies may still run.
   if (!invocation.flags.switch("detach")) stopping.push(...jobs.filter((job) => !isMain(job)));
   await removal.stopRestOfProject(invocation, project, jobs);
