@@ -2,6 +2,7 @@ import type { RequestListener } from "node:http";
 
 import { expect, test } from "@jest/globals";
 
+import { retryAdvice } from "../src/waiting/jobs.js";
 import { answeredCall } from "./answered-call.js";
 
 const ID = "11111111-2222-3333-4444-555555555555";
@@ -44,21 +45,26 @@ test("a failed deployment names the counts that its revert changes", async () =>
 });
 
 test.each([
-  ["running", false, "the same file to try again"],
-  ["failed", false, "the same file to try again"],
-  ["running", true, "`steppe alloc stop -namespace=shop a`"],
-  ["pending", true, "`steppe alloc stop -namespace=shop a`"],
-  ["failed", true, "`steppe job eval -force-reschedule -namespace=shop web`"],
-])(
-  "the advice replaces the only copy, which is %s (several regions: %s)",
-  async (ClientStatus, IsMultiregion, advice) => {
-    const own = { JobID: "web", Namespace: "shop", JobVersion: 1 };
-    const row = { ...own, ID, Status: "failed", StatusDescription: "", IsMultiregion, TaskGroups: {} };
-    const copy = { ...own, ID: "a", DesiredStatus: "run", ClientStatus, DeploymentStatus: { Healthy: false } };
-    const responseTo = (url: string) => (url.includes("/allocations") ? [copy] : url.includes(ID) ? row : []);
-    const respond: RequestListener = ({ url = "" }, response) =>
-      response.setHeader("Content-Type", "application/json").end(JSON.stringify(responseTo(url)));
-    const { out, err } = await answeredCall(respond, ["deployment", "status", "-monitor", ID], 200);
-    expect(out + err).toContain(advice);
-  },
-);
+  ["running", false],
+  ["failed", false],
+  ["running", true],
+  ["failed", true],
+])("the advice replaces the only copy, which is %s (several regions: %s)", async (ClientStatus, IsMultiregion) => {
+  const own = { JobID: "web", Namespace: "shop", JobVersion: 1 };
+  const row = { ...own, ID, Status: "failed", StatusDescription: "", IsMultiregion, TaskGroups: {} };
+  const copy = { ...own, ID: "a", DesiredStatus: "run", ClientStatus, DeploymentStatus: { Healthy: false } };
+  const responseTo = (url: string) => (url.includes("/allocations") ? [copy] : url.includes(ID) ? row : []);
+  const respond: RequestListener = ({ url = "" }, response) =>
+    response.setHeader("Content-Type", "application/json").end(JSON.stringify(responseTo(url)));
+  const { out, err } = await answeredCall(respond, ["deployment", "status", "-monitor", ID], 200);
+  expect(out + err).toContain("the same file to try again");
+});
+
+test.each([
+  ["running", "`steppe alloc stop -namespace=shop a`"],
+  ["pending", "`steppe alloc stop -namespace=shop a`"],
+  ["failed", "`steppe job eval -force-reschedule -namespace=shop web`"],
+])("where older servers try no release again, the advice replaces a copy that is %s", (ClientStatus, advice) => {
+  const copy = { ID: "a", JobVersion: 1, DesiredStatus: "run", ClientStatus };
+  expect(retryAdvice({ ID: "web", Namespace: "shop" }, 1, [copy], false, copy)).toContain(advice);
+});

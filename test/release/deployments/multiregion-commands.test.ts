@@ -94,6 +94,20 @@ unlessMissing(withoutReleased).describe("the job commands in three regions, of w
     expect(await cluster.json("eu", "/v1/job/work/allocations")).toHaveLength(2);
   });
 
+  test("try a failed release again with the same file", async () => {
+    const cause = join(cluster.directory, "cause");
+    const script = `grep -qx "$NOMAD_REGION" ${cause} && exit 1; exec sleep 300`;
+    const again = file("again", { script, update: { ProgressDeadline: 0 } });
+    const run = (failsIn: string) => (writeFileSync(cause, failsIn), steppe(`job run ${again}`));
+    expect(await run("us")).toEqual(ends(1, /the same file to try again[^]*failed in region "us"/));
+    expect(await steppe(`job plan ${again}`)).toEqual(ends(1, /(A run tries it again[^]*){2}/));
+    expect(await run("eu")).toEqual(ends(1, /failed in region "eu"/));
+    expect(await run("")).toEqual(ends(0));
+    await until(async () => (await cluster.json("us", "/v1/job/again")).Stable, "us to succeed");
+    const { text } = await steppe("job status again");
+    expect(text).toMatch(/\nus +running +1 +1 +successful.*\neu +running +2 +1 +successful/);
+  });
+
   test("end at the first region's canaries, whose stop does not release the next region", async () => {
     expect(await steppe(`job run ${file("canary")}`)).toEqual(ends(0));
     const next = file("canary", { script: "exec sleep 301", update: { Canary: 1 } });

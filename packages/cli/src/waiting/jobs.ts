@@ -107,7 +107,7 @@ export function awaitCopies(invocation: Invocation, release: Release): Promise<V
       unready.find((one) => (hasFailed && one.CreateIndex < index) || (isOverdue && hasRunBadly(one)));
     const cause = hasFailed ? `Version ${job.Version} of job "${name.ID}" has failed` : `Job "${name.ID}" has failed`;
     // Older servers ignore the request for a retry.
-    const canRetry = hasFailed && !job.Multiregion && !release.asksForRetry;
+    const canRetry = hasFailed && !release.asksForRetry;
     if (broken) {
       const next = retryAdvice(name, job.Version, hasFailed ? all : [], canRetry, broken);
       return failed(`${cause}: ${broken.Name}: ${failureReason(broken)}`, next, broken);

@@ -14,6 +14,8 @@ export interface PreparedJob {
   /** Names the caller. Empty without ACLs. */
   Submitter: string;
   IsCallerGlobal: boolean;
+  /** The `JobModifyIndex` of the version whose failed release the caller wants to try again. */
+  RetriedIndex?: number;
   CreateIndex: number;
   ModifyIndex: number;
 }

@@ -276,7 +276,7 @@ function explainFailure(
   const cause = culprit ? `${culprit.Name}: ${failureReason(culprit)}` : StatusDescription;
   const next = wasReverted(deployment)
     ? `The version before it returns${revertedCounts}: ${commandFor("status", job)} shows how far that is`
-    : retryAdvice(job, JobVersion, ofJob, !deployment.IsMultiregion, culprit);
+    : retryAdvice(job, JobVersion, ofJob, true, culprit);
   return failed(`${version} has failed: ${cause}`, next, culprit);
 }
 

@@ -6,7 +6,7 @@ import { deploymentActive, regionsOf } from "@steppe/structs/status";
 import { nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { byId, jobOf } from "../../request.js";
-import { awaitCompletion } from "../../waiting/jobs.js";
+import { awaitCompletion, type Release } from "../../waiting/jobs.js";
 import { DONE, EXIT, report, unfinished, type Verdict, worseCode } from "../../waiting/verdict.js";
 import { followDeployment, monitorEvaluation, monitorRelease } from "../deployments/monitor.js";
 import { statusText } from "./job-overview.js";
@@ -50,7 +50,11 @@ export async function reportOutcomes(invocation: Invocation, outcomes: readonly 
 export async function monitorRegions(
   invocation: Invocation,
   outcomes: readonly RegionOutcome[],
-  { checksPorts, awaitsCompletion }: { checksPorts?: boolean | undefined; awaitsCompletion?: boolean | undefined },
+  {
+    checksPorts,
+    asksForRetry = false,
+    awaitsCompletion,
+  }: Pick<Release, "checksPorts" | "asksForRetry"> & { awaitsCompletion?: boolean | undefined },
 ): Promise<number> {
   const { out } = invocation;
   const codes = new Map<string, number>();
@@ -74,7 +78,7 @@ export async function monitorRegions(
       return { code: EXIT.done, text: `Region "${Region}" has not begun yet` };
     };
     await follow(Region, async () => {
-      if (!awaitsCompletion) return monitorRelease(invocation, EvalID, { checksPorts }, endsEarly);
+      if (!awaitsCompletion) return monitorRelease(invocation, EvalID, { checksPorts, asksForRetry }, endsEarly);
       const { evaluation } = await monitorEvaluation(invocation, EvalID);
       return report(invocation, await awaitCompletion(invocation, jobOf(evaluation), JobModifyIndex));
     });

@@ -8,14 +8,12 @@ import { DeploymentStatus, hasFailedByPeer, type Job, RELEASE_RETRY_LOG_VERSION 
 export function failedReleaseOf(view: ReadView, job: Job): { Version: number; IsRetried: boolean } | undefined {
   const deployment = job.Stop ? undefined : deploymentOf(view, job);
   if (deployment?.Status !== DeploymentStatus.failed) return undefined;
-  // The regions of a job must agree on a rollout, and `multiregionFinish` decides which of them try again.
-  const IsRetried = job.Multiregion
-    ? hasFailedByPeer(deployment)
-    : requiredLogVersion(view) >= RELEASE_RETRY_LOG_VERSION;
+  // At every log version, `multiregionFinish` tries a release again that has failed only because of another region.
+  const IsRetried = requiredLogVersion(view) >= RELEASE_RETRY_LOG_VERSION || hasFailedByPeer(deployment);
   return { Version: job.Version, IsRetried };
 }
 
 /** The part of a registration's payload that tries a failed release again. */
 export function retryField(view: ReadView, job: Job | undefined): { retriedIndex?: number } {
-  return job && !job.Multiregion && failedReleaseOf(view, job)?.IsRetried ? { retriedIndex: job.JobModifyIndex } : {};
+  return job && failedReleaseOf(view, job)?.IsRetried ? { retriedIndex: job.JobModifyIndex } : {};
 }

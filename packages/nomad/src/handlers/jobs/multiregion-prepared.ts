@@ -69,7 +69,7 @@ export async function prepare(
   { payload, warnings }: Admission,
   change: Pick<PreparedJob, "ChangeID" | "Coordinator">,
 ): Promise<JobPrepareResponse> {
-  const { job, evaluation, submission = null, submitter = "", enforceIndex = null } = payload;
+  const { job, evaluation, submission = null, submitter = "", enforceIndex = null, retriedIndex } = payload;
   const key = jobKey(job.Namespace, job.ID);
   const earlier = context.state.get("preparedJobs", key);
   if (earlier) await makeWay(new RegionClient(context, job.Namespace, () => secretOf(request)), earlier);
@@ -82,6 +82,7 @@ export async function prepare(
     Submission: submission,
     Submitter: submitter,
     IsCallerGlobal: isCallerGlobal(context, request),
+    ...(retriedIndex !== undefined && { RetriedIndex: retriedIndex }),
     CreateIndex: 0,
     ModifyIndex: 0,
   };
@@ -124,7 +125,8 @@ export async function finish(context: ServerContext, prepared: PreparedJob, isCo
   const release = claimServiceNames(context, job.Namespace, isCommitted ? heldServiceNames(job) : []);
   const change = { Namespace: job.Namespace, JobID: job.ID, ID: prepared.ChangeID };
   const payload = { change, isCommitted, UnlistedServices: job.UnlistedServices ?? [] };
-  await context.propose("multiregionFinish", payload).finally(release);
+  const retry = prepared.RetriedIndex !== undefined && { retriedIndex: prepared.RetriedIndex };
+  await context.propose("multiregionFinish", { ...payload, ...retry }).finally(release);
 }
 
 /** The loop may have registered the copy already, so the outcome is read from the job. */

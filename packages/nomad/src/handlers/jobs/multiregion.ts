@@ -128,7 +128,9 @@ class MultiregionRegistration {
     const job = context.state.get("jobs", this.#key);
     checkEnforceIndex(job, body.EnforceIndex ? (body.JobModifyIndex ?? 0) : null);
     if (!job) return this.#respond([], []);
-    const payload = { ...registrationPayload(context, request, body, { ...job }), enforceIndex: job.JobModifyIndex };
+    // A retry in this region alone would leave out those that have failed with it.
+    const unchanged = registrationPayload(context, request, { ...body, RetryFailed: false }, { ...job });
+    const payload = { ...unchanged, enforceIndex: job.JobModifyIndex };
     await proposeJob(context, payload);
     const fields = { EvalID: payload.evaluation?.ID ?? "", JobModifyIndex: job.JobModifyIndex };
     return this.#respond([outcome(this.#own, fields)], [this.#own]);

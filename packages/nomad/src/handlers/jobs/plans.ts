@@ -47,10 +47,10 @@ export const planHandlers = {
     const input = checkedInput(body.Job, request.params.id);
     const regions = regionsOf(input);
     const isNamed = regions.includes(context.config.region);
-    const own =
+    const { own, isWrittenBack } =
       isNamed && !request.query.has(COPY_PARAMETER)
         ? await ownCopy(new RegionClient(context, request.namespace, () => secretOf(request)), input)
-        : input;
+        : { own: input, isWrittenBack: false };
     const draft = await slices.run(draftJob(context, request.namespace, own));
     const { job, warnings } = admit(context, request, draft);
     const view = context.state.snapshotView();
@@ -59,9 +59,10 @@ export const planHandlers = {
     if (existing && body.PreserveCounts === true) keepCounts(job, existing);
     if (body.PreserveResources === true) keepResources(job, existing);
     const isUnchanged = existing !== undefined && jobSpecEqual(existing, job);
-    const FailedRelease = isUnchanged && body.RetryFailed ? failedReleaseOf(view, existing) : undefined;
+    const failed = isUnchanged && body.RetryFailed ? failedReleaseOf(view, existing) : undefined;
+    const FailedRelease = failed && isWrittenBack ? { ...failed, IsRetried: false } : failed;
     const planned = isUnchanged && !FailedRelease?.IsRetried ? existing : nextVersion(job, existing);
-    const retried = FailedRelease?.IsRetried && !job.Multiregion ? retriedCopies(view, job) : [];
+    const retried = FailedRelease?.IsRetried ? retriedCopies(view, job) : [];
     // A periodic or parameterized job places nothing itself. A multiregion job is planned as if its turn had come.
     const result = needsEvaluation(planned)
       ? await dryRun(context, view, withoutRolloutCoordination(planned), retried)
@@ -91,11 +92,11 @@ export const planHandlers = {
   },
 } satisfies Partial<Handlers>;
 
-/** What a registration of a multiregion job would give this region. */
-async function ownCopy(client: RegionClient, input: JobInput): Promise<JobInput> {
+/** What a registration of a multiregion job would give this region. One that is written back unchanged does nothing. */
+async function ownCopy(client: RegionClient, input: JobInput): Promise<{ own: JobInput; isWrittenBack: boolean }> {
   const { region } = client.context.config;
   const kept = (await isUnchangedCopy(client, input)) ? await client.job(region, input.ID ?? "") : undefined;
-  return kept ?? copyFor(client, input, region);
+  return { own: kept ?? (await copyFor(client, input, region)), isWrittenBack: kept !== undefined };
 }
 
 function nothingToDo(job: Job): PlanAnnotations {

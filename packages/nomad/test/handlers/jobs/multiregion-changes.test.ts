@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, test } from "@jest/globals";
-import { systemClock } from "@steppe/shared";
-import { deploymentOf } from "@steppe/state";
+import { LOG_VERSIONS_KEY } from "@steppe/peers";
+import { seededRandom, systemClock } from "@steppe/shared";
+import { deploymentOf, LOG_VERSION } from "@steppe/state";
 
 import { MultiregionChangeLoop } from "../../../src/handlers/jobs/multiregion-loop.js";
 import { multiregionProblems } from "../../../src/problems/multiregion-problems.js";
@@ -228,11 +229,13 @@ describe("a job that is read and written back", () => {
 });
 
 describe("a region whose first version has run", () => {
+  // With a new source for each run, the scheduler would repeat its IDs.
+  const random = seededRandom(3);
   const deployment = () => deploymentOf(servers.us.state, jobIn("us"));
   const wanted = () => [...servers.us.state.scan("allocations")].filter(({ DesiredStatus }) => DesiredStatus === "run");
-  const copies = () => (settle(servers.us), wanted().map(({ Job }) => releaseOf(Job)));
+  const copies = () => (settle(servers.us, random), wanted().map(({ Job }) => releaseOf(Job)));
   async function setStatus(Status, StatusDescription = "") {
-    settle(servers.us);
+    settle(servers.us, random);
     servers.us.apply("deploymentStatusUpdate", {
       update: { DeploymentID: deployment().ID, Status, StatusDescription },
     });
@@ -278,5 +281,74 @@ describe("a region whose first version has run", () => {
     await run(next);
     await setStatus("running");
     expect(copies()).toEqual(["2", "2"]);
+  });
+
+  describe("and whose next one has failed", () => {
+    const RETRY = { RetryFailed: true };
+    const versions = () => ALL.map((name) => jobIn(name).Version);
+    const plan = async (Job) => (await ask("us", "PUT", "/v1/job/web/plan", { Job, ...RETRY })).json;
+    const working = () => (
+      settle(servers.us, random),
+      wanted().filter(({ ClientStatus }) => ClientStatus !== "failed")
+    );
+    function report(release, ClientStatus) {
+      const { ID, NodeID } = working().find(({ Job }) => releaseOf(Job) === release);
+      const update = { ID, NodeID, ClientStatus, DeploymentStatus: { Healthy: ClientStatus === "running" } };
+      servers.us.apply("allocClientUpdate", { allocs: [update], evaluations: [], nowNs: 1 });
+    }
+    async function fail(fields = {}, logVersion = LOG_VERSION) {
+      servers.us.apply("metaSet", { key: LOG_VERSIONS_KEY, value: { self: logVersion } });
+      report("1", "running");
+      const Job = file("2");
+      Object.assign(Job.TaskGroups[0], fields);
+      await run(Job);
+      await setStatus("running");
+      report("2", "failed");
+      await setStatus("failed", "Failed due to unhealthy allocations");
+      return Job;
+    }
+
+    test.each([
+      ["that is never rescheduled", { ReschedulePolicy: { Attempts: 0, Unlimited: false } }, []],
+      ["that is due to be rescheduled", {}, []],
+      ["that is a canary", { Update: { Canary: 1 } }, ["1"]],
+    ])("tries the same file again, and replaces a failed copy %s only in its turn", async (_, fields, old) => {
+      const Job = await fail(fields);
+      await run(Job);
+      expect(versions()).toEqual([1, 1, 1]);
+      expect((await plan(Job)).FailedRelease).toEqual({ Version: 1, IsRetried: true });
+      for (const _ of [1, 2]) await run(Job, RETRY, "eu");
+      expect(versions()).toEqual([2, 1, 1]);
+      expect([working().map((one) => releaseOf(one.Job)), deployment().Status]).toEqual([old, "pending"]);
+      await setStatus("running");
+      expect(working().filter((one) => releaseOf(one.Job) === "2")).toMatchObject([{ DeploymentID: deployment().ID }]);
+    });
+
+    test("tries nothing while a region is cut off, and learns of a committed retry by itself", async () => {
+      const Job = await fail();
+      faults = { lost: /^ap/ };
+      expect([(await run(Job, RETRY)).status, versions()]).toEqual([502, [1, 1, 1]]);
+      faults = { lost: /^us.*finish/ };
+      await run(Job, RETRY, "eu");
+      expect(versions()).toEqual([1, 1, 1]);
+      await expectInTheEnd("2 2 2");
+      expect(versions()).toEqual([2, 1, 1]);
+    });
+
+    test("tries it again beside a region that cannot prepare a copy", async () => {
+      const Job = await fail();
+      faults = { unknown: /^ap.*multiregion\// };
+      await run(Job, RETRY);
+      expect(versions()).toEqual([2, 1, 1]);
+    });
+
+    test.each([
+      ["beside an older server", 8, (Job) => Job],
+      ["for a job that is written back", LOG_VERSION, () => jobIn("us")],
+    ])("tries nothing %s, and its plan says so", async (_, logVersion, jobOf) => {
+      const Job = jobOf(await fail({}, logVersion));
+      expect((await plan(Job)).FailedRelease).toEqual({ Version: 1, IsRetried: false });
+      expect([(await run(Job, RETRY)).status, versions()]).toEqual([200, [1, 1, 1]]);
+    });
   });
 });

@@ -7,6 +7,7 @@ import {
   newChange,
   newestFeatureOf,
   regionsOf,
+  RELEASE_RETRY_LOG_VERSION,
 } from "@steppe/structs";
 import { deploymentOf } from "../../rules/jobs/approved-versions.js";
 import { recordStop, requireNoPreparedJob, supersedeStops } from "../../rules/jobs/multiregion.js";
@@ -64,35 +65,44 @@ export interface MultiregionFinishPayload {
   isCommitted: boolean;
   /** The job's `UnlistedServices`, which can have changed since its admission. */
   UnlistedServices: string[];
+  /** The copy's `RetriedIndex`. The entry repeats it, because older servers store that field and ignore it. */
+  retriedIndex?: number;
 }
 
 /** Registers or drops the prepared copy, if it is still that of this change. */
 export const multiregionFinish = command<MultiregionFinishPayload, { index: number }>({
   since: MULTIREGION_LOG_VERSION,
-  apply: (txn, { change, isCommitted, UnlistedServices }) => {
+  fieldsSince: { retriedIndex: RELEASE_RETRY_LOG_VERSION },
+  apply: (txn, payload) => {
+    const { change, isCommitted } = payload;
     const key = jobKeyOf(change);
     const prepared = txn.get("preparedJobs", key);
     if (prepared?.ChangeID === change.ID) {
       txn.delete("preparedJobs", key);
-      if (isCommitted) registerPrepared(txn, prepared, UnlistedServices);
+      if (isCommitted) registerPrepared(txn, prepared, payload);
     }
     return { index: txn.index };
   },
 });
 
-function registerPrepared(txn: Txn, prepared: PreparedJob, UnlistedServices: string[]): void {
+function registerPrepared(
+  txn: Txn,
+  prepared: PreparedJob,
+  { UnlistedServices, retriedIndex }: MultiregionFinishPayload,
+): void {
   const { Evaluation: evaluation, Submission: submission, Submitter: submitter, IsCallerGlobal } = prepared;
   const { UnlistedServices: _, ...rest } = prepared.Job;
   const job = { ...rest, ...(UnlistedServices.length > 0 && { UnlistedServices }) };
   const key = jobKey(job.Namespace, job.ID);
   const existing = txn.get("jobs", key);
-  // The version has not failed here, so the same file gets another deployment.
-  const isRetry = existing && jobSpecEqual(existing, job) && hasFailedByPeer(deploymentOf(txn, existing));
+  // The version has not failed here, so the same file gets another deployment, also without a request for a retry.
+  const followsPeer = existing && jobSpecEqual(existing, job) && hasFailedByPeer(deploymentOf(txn, existing));
   jobRegister.apply(txn, {
-    job: isRetry ? putNextVersion(txn, job, submission, true) : job,
+    job: followsPeer && existing.JobModifyIndex !== retriedIndex ? putNextVersion(txn, job, submission, true) : job,
     evaluation: evaluation && { ...evaluation },
     submission,
     ...(submitter !== "" && { submitter }),
+    ...(retriedIndex !== undefined && { retriedIndex }),
   });
   const named = regionsOf(job);
   supersedeStops(txn, key, named);
