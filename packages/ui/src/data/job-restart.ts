@@ -5,6 +5,7 @@ import type { AllocListStub, Allocation, Job } from "@steppe/structs";
 import {
   failureReason,
   isServing,
+  outdatedRestartReason,
   restartObstacle,
   restartOrder,
   type RestartStage,
@@ -32,7 +33,10 @@ const STAGE_TEXTS: Readonly<Partial<Record<RestartStage, string>>> = {
   replaced: "is being replaced",
 };
 
-/** Restarts the running allocations one by one, until the signal aborts. @throws for the first that is not healthy */
+/**
+ * Restarts the running allocations one by one, until the signal aborts.
+ * @throws for the first that is not healthy, and in the end for one that has started with an older image
+ */
 export async function restartJob(
   job: Job,
   onProgress: (progress: RestartProgress) => void,
@@ -43,35 +47,53 @@ export async function restartJob(
   if (running.length === 0) throw new RequestError(400, "The job has no running allocation");
   const [broken] = job.Type === "service" ? job.TaskGroups.flatMap((group) => restartObstacle(group, all) ?? []) : [];
   if (broken) throw new RequestError(400, `${broken.Name} has failed. First replace it with "Try again"`);
+  let outdated: string | undefined;
   for (const [done, { ID, Name }] of running.entries()) {
     const onStage = (stage: RestartStage): void =>
       onProgress({ done, total: running.length, current: `${Name} ${STAGE_TEXTS[stage] ?? "is stopping"}` });
-    if (!signal.aborted) await restartInPlace(ID, onStage, signal);
+    const reason = signal.aborted ? undefined : await restartInPlace(ID, onStage, signal);
+    if (reason !== undefined) outdated ??= `${Name} has not got its image: ${reason}`;
   }
+  if (outdated && !signal.aborted)
+    throw new RequestError(400, `The restart is done, but ${outdated}. Repeat it when the registry responds again`);
 }
 
 const read = (id: string): Promise<Allocation> => request(`/v1/allocation/${id}`);
 
-async function restartInPlace(id: string, onStage: (stage: RestartStage) => void, signal: AbortSignal): Promise<void> {
+/** Resolves with the reason if a task has started with the image that its node had. */
+async function restartInPlace(
+  id: string,
+  onStage: (stage: RestartStage) => void,
+  signal: AbortSignal,
+): Promise<string | undefined> {
   const before = await read(id);
-  if (signal.aborted) return;
+  if (signal.aborted) return undefined;
   const body = { TaskName: "", AllTasks: false, Rolling: true };
   if (!terminalStatus(before)) await request(`/v1/client/allocation/${id}/restart`, { method: "PUT", body });
-  const isDone = async (): Promise<boolean> => {
+  const findServing = async (): Promise<Allocation | undefined> => {
     const now = await read(id);
     const stage = restartStage(before, now);
     onStage(stage);
     if (stage === "failed") throw notHealthy(now);
-    return stage === "replaced" ? isReplaced(now) : stage === "done";
+    if (stage === "replaced") return servingReplacement(now);
+    return stage === "done" ? now : undefined;
   };
-  while (!signal.aborted && !(await isDone().catch(unlessTransient))) await pause(systemClock, POLL_MS, signal);
+  for (; !signal.aborted; await pause(systemClock, POLL_MS, signal)) {
+    const serving = await findServing().catch(unlessTransient);
+    if (serving) return outdatedRestartReason(serving, before);
+  }
+  return undefined;
 }
 
-async function isReplaced({ Name, NextAllocation, DesiredTransition }: Allocation): Promise<boolean> {
+async function servingReplacement({
+  Name,
+  NextAllocation,
+  DesiredTransition,
+}: Allocation): Promise<Allocation | undefined> {
   if (!NextAllocation && !DesiredTransition?.Migrate) throw new RequestError(400, `${Name} was stopped`);
   const next = NextAllocation ? await read(NextAllocation) : undefined;
   if (next && (terminalStatus(next) || next.DeploymentStatus?.Healthy === false)) throw notHealthy(next);
-  return next !== undefined && isServing(next);
+  return next && isServing(next) ? next : undefined;
 }
 
 const notHealthy = (alloc: Allocation): RequestError =>

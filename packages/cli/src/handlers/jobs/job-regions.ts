@@ -53,8 +53,9 @@ export async function monitorRegions(
   {
     checksPorts,
     asksForRetry = false,
+    wantsNewestImages = false,
     awaitsCompletion,
-  }: Pick<Release, "checksPorts" | "asksForRetry"> & { awaitsCompletion?: boolean | undefined },
+  }: Pick<Release, "checksPorts" | "asksForRetry" | "wantsNewestImages"> & { awaitsCompletion?: boolean | undefined },
 ): Promise<number> {
   const { out } = invocation;
   const codes = new Map<string, number>();
@@ -78,7 +79,8 @@ export async function monitorRegions(
       return { code: EXIT.done, text: `Region "${Region}" has not begun yet` };
     };
     await follow(Region, async () => {
-      if (!awaitsCompletion) return monitorRelease(invocation, EvalID, { checksPorts, asksForRetry }, endsEarly);
+      if (!awaitsCompletion)
+        return monitorRelease(invocation, EvalID, { checksPorts, asksForRetry, wantsNewestImages }, endsEarly);
       const { evaluation } = await monitorEvaluation(invocation, EvalID);
       return report(invocation, await awaitCompletion(invocation, jobOf(evaluation), JobModifyIndex));
     });
