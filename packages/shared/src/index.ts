@@ -28,6 +28,7 @@ export { KeyedMutex, KeyedSemaphore, Mutex, mutexesOf, Semaphore } from "./mutex
 export { namespaceFlag } from "./namespace-flag.js";
 export { PendingMap } from "./pending-map.js";
 export { acceptProgress, PROGRESS_HEADER, PROGRESS_OPTION } from "./progress.js";
+export { Redactor } from "./redactor.js";
 export { watchedPartMs } from "./watched-time.js";
 export type { Logger } from "./logger.js";
 export { escapeControls } from "./control-characters.js";

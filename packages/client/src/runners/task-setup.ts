@@ -1,6 +1,6 @@
 import type { Driver, TaskConfig, TaskDirectories, TaskLocation } from "@steppe/drivers";
 import type { TaskOwner } from "@steppe/linux";
-import { type Clock, errorMessage, inBackground, type Logger, NS_PER_MS, type Random } from "@steppe/shared";
+import { type Clock, errorMessage, inBackground, type Logger, NS_PER_MS, type Random, Redactor } from "@steppe/shared";
 import {
   type Allocation,
   type AllocNetworkStatus,
@@ -18,7 +18,6 @@ import { taskOwner } from "../directory/task-owner.js";
 import type { StopReason, TaskContext, TaskCredentials, TaskHook } from "../hooks/hook.js";
 import type { StoredTask } from "../state/state-store.js";
 import type { RecordPart, TaskRecord } from "../state/task-records.js";
-import { Redactor } from "../tasks/redactor.js";
 import { namespaceOf } from "../tasks/started-tasks.js";
 import type { SecretSource } from "../tasks/secret-source.js";
 import type { TaskChange } from "../tasks/task-change.js";

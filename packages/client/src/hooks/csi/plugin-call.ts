@@ -2,11 +2,10 @@ import * as path from "node:path";
 
 import type * as Grpc from "@grpc/grpc-js";
 import { descriptorPath, openDirectory } from "@steppe/linux";
-import { errorMessage } from "@steppe/shared";
+import { errorMessage, Redactor } from "@steppe/shared";
 import type { CSIVolumeCapabilityMessage } from "@steppe/structs";
 import type { Root } from "protobufjs";
 
-import { Redactor } from "../../tasks/redactor.js";
 import { type Calls, MESSAGES, type Method, SERVICES } from "./protocol.js";
 
 export const SOCKET_NAME = "csi.sock";

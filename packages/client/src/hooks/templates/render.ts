@@ -1,12 +1,11 @@
 import { createHash } from "node:crypto";
 import * as path from "node:path";
 
-import { errorMessage } from "@steppe/shared";
+import { errorMessage, Redactor } from "@steppe/shared";
 import { type Node, type Template } from "@steppe/structs";
 import { evaluate, PURE_FUNCTIONS, type Template as ParsedTemplate, type TemplateFunction } from "@steppe/template";
 
 import type { Dependency, WatchedQueries } from "../../servers/watched-queries.js";
-import { Redactor } from "../../tasks/redactor.js";
 import type { SecretSource, TemplatePass } from "../../tasks/secret-source.js";
 import { EnvQuoting } from "./env-quoting.js";
 import type { RecentInstances } from "./recent-instances.js";

@@ -5,13 +5,12 @@ import * as path from "node:path";
 
 import { requestVault, VaultError } from "@steppe/api/vault";
 import { writeTaskFile } from "@steppe/linux";
-import { errorMessage, inBackground } from "@steppe/shared";
+import { errorMessage, inBackground, Redactor } from "@steppe/shared";
 import { type Vault, VAULT_IDENTITY_NAME } from "@steppe/structs";
 
 import { addressProblem, vaultConnection, type VaultSettings } from "../../config/vault/settings.js";
 import type { RecordPart } from "../../state/task-records.js";
 import { waitUnlessAborted } from "../../tasks/abortable-wait.js";
-import { Redactor } from "../../tasks/redactor.js";
 import type { SecretSource } from "../../tasks/secret-source.js";
 import { NotReady, type StopReason, type TaskContext, type TaskHook } from "../hook.js";
 import type { NodeContext } from "../node-context.js";

@@ -1,4 +1,4 @@
-import { NS_PER_MS } from "@steppe/shared";
+import { NS_PER_MS, Redactor } from "@steppe/shared";
 import {
   Mapping,
   splitVaultPath,
@@ -13,7 +13,6 @@ import { encodePath, type VariableResponse } from "../../servers/variables.js";
 import type { SecretSource, TemplatePass } from "../../tasks/secret-source.js";
 import type { TaskContext, TaskHook } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
-import { Redactor } from "../../tasks/redactor.js";
 import { ensureSecretBlocks, hasVaultSecrets, secretBlockValues } from "./secret-blocks.js";
 import { secretValue } from "./template-values.js";
 

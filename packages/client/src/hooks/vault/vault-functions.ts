@@ -1,7 +1,7 @@
+import type { Redactor } from "@steppe/shared";
 import { requireString, type TemplateFunction } from "@steppe/template";
 
 import type { TemplatePass } from "../../tasks/secret-source.js";
-import type { Redactor } from "../../tasks/redactor.js";
 import { keyOf, type SecretCache } from "./secret-cache.js";
 import type { SecretQuery, VaultSecret } from "./secret-request.js";
 import { certificateValue, secretValue } from "./template-values.js";
