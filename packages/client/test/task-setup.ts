@@ -44,8 +44,9 @@ export async function setUpTask(
     idle: () => Promise.allSettled(attempts),
   };
   const createHooks = (context: TaskSetup) =>
-    hooks.map((create) => {
-      const hook = create(node).forTask!(context)!;
+    hooks.flatMap((create) => {
+      const hook = create(node).forTask!(context);
+      if (!hook) return [];
       const ensure = hook.ensure?.bind(hook);
       if (ensure) hook.ensure = () => [...attempts.add(ensure())].at(-1) as Promise<void>;
       return hook;

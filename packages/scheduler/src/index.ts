@@ -1,5 +1,6 @@
 export { type AwaitedPull, type Pull, SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
 export { canPullAhead } from "./reconciliation/awaited-images.js";
+export { jsonEqual } from "./reconciliation/task-changes.js";
 export { awaitedImagesOf, unreleasedField } from "./reconciliation/recorded-image-waits.js";
 export { availability, DisruptionBudget, isKnownToServe, isRestarting, withoutSilentCopies } from "./availability.js";
 export { StopReason } from "./reconciliation/stop-reasons.js";

@@ -53,6 +53,7 @@ export * from "./objects/keys.js";
 export * from "./api/list-stubs.js";
 export type * from "./api/web-interface.js";
 export * from "./api/jobs/images.js";
+export * from "./api/jobs/task-preview.js";
 export * from "./api/jobs/rebalance.js";
 export * from "./metrics.js";
 export * from "./rules/devices.js";

@@ -9,14 +9,23 @@ import type {
   TaskNetwork,
 } from "@steppe/drivers";
 import type { TaskOwner } from "@steppe/linux";
-import type { Allocation, AllocNetworkStatus, MetricName, Node, Task, TaskGroup, TaskState } from "@steppe/structs";
+import type {
+  Allocation,
+  AllocNetworkStatus,
+  Job,
+  MetricName,
+  Node,
+  Task,
+  TaskGroup,
+  TaskState,
+} from "@steppe/structs";
 
 import type { AllocationDirectory } from "../directory/allocation-directory.js";
 import type { RecordPart } from "../state/task-records.js";
 import type { CheckResult } from "../tasks/check-result.js";
 import type { SecretSource } from "../tasks/secret-source.js";
 import type { TaskChange } from "../tasks/task-change.js";
-import type { TaskEnvironment } from "../tasks/task-environment.js";
+import type { NodeValues, TaskEnvironment } from "../tasks/task-environment.js";
 import type { EventDraft } from "../tasks/task-events.js";
 
 /**
@@ -80,6 +89,11 @@ export interface HookProvider {
   forAllocation?(context: AllocationContext): AllocationHook | undefined;
   /** For a task hook that shares no state with the other tasks of its allocation. */
   forTask?(context: TaskContext): TaskHook | undefined;
+  /**
+   * What the hook would give the replacement of a running task now. It changes nothing for the running task, which
+   * need not have the hook. It rejects if only a start can tell.
+   */
+  preview?(running: TaskContext, next: Replacement): Promise<HookPreview>;
   /** Called once when the agent starts, to remove what earlier agents left for allocations that no longer exist. */
   sweep?(isLive: (allocationId: string) => boolean): Promise<void>;
   /** Attributes that the node has from its first registration on. The machine's own fingerprint overrides them. */
@@ -95,6 +109,19 @@ export interface HookProvider {
   /** Called once when the agent exits, after the hooks of all allocations were stopped. */
   close?(): Promise<void>;
 }
+
+/** The task that is to replace a running one, possibly in another version and on another node. */
+export interface Replacement {
+  readonly job: Job;
+  readonly group: TaskGroup;
+  readonly task: Task;
+  readonly node: NodeValues;
+  /** With the previews of the earlier hooks. */
+  readonly environment: TaskEnvironment;
+  readonly signal: AbortSignal;
+}
+
+export type HookPreview = Pick<TaskHook, "variables" | "attributes">;
 
 /** One metric value with its labels. */
 export interface Gauge {
@@ -133,6 +160,8 @@ export interface TaskHook extends Hook {
   readonly needsCredentials?: boolean;
   /** Environment variables. They override the task's own, and those of earlier hooks. */
   readonly variables?: Readonly<Record<string, string>> | undefined;
+  /** A replacement gets those of the provider's `preview` instead of these `variables`. */
+  readonly hasPreview?: boolean;
   /** Values for `${...}` in the job that are not environment variables. */
   readonly attributes?: Readonly<Record<string, string>> | undefined;
   readonly mounts?: readonly TaskMount[];

@@ -40,6 +40,7 @@ import {
 } from "./message.js";
 import { type AllocationEndpoint, matchNodePath, type NodeEndpoint } from "./node-endpoints.js";
 import type { PortForwards } from "./port-forward.js";
+import { serveTaskPreview } from "./task-preview.js";
 import { volumeOperations } from "./volume-operations.js";
 
 export interface NodeApiOptions {
@@ -125,6 +126,7 @@ export class NodeApi {
       getAgentInstance: () => jsonResponse(options.instance.id),
       streamNodeJobLogs: (request) => serveJobLogs(options, request),
       pullNodeImage: (request) => options.images.serve(request),
+      previewNodeTask: (request) => serveTaskPreview(options, request),
       getNodeMetadata: () => jsonResponse(options.metadata.show()),
       setNodeMetadata: async (request) => {
         const { metadata } = options;

@@ -4,6 +4,7 @@ import { HOOK_ENDPOINTS } from "../hook-list.js";
 import { INSTANCE_ENDPOINT } from "../servers/agent-instance.js";
 import { IMAGE_PULL_ENDPOINT } from "./image-pulls.js";
 import { JOB_LOGS_ENDPOINT } from "./job-logs.js";
+import { TASK_PREVIEW_ENDPOINT } from "./task-preview.js";
 import { VOLUME_ENDPOINTS } from "./volume-operations.js";
 
 /** The endpoints whose path names an allocation of the node, as the parameter `id`. */
@@ -44,7 +45,8 @@ export type NodeEndpoint =
   | keyof typeof VOLUME_ENDPOINTS
   | "getAgentInstance"
   | "streamNodeJobLogs"
-  | "pullNodeImage";
+  | "pullNodeImage"
+  | "previewNodeTask";
 
 const router = new Router([
   ...[...ALLOCATION_ENDPOINTS, ...NODE_ENDPOINTS].map((name) => [name, endpoints[name]] as const),
@@ -53,6 +55,7 @@ const router = new Router([
   ["getAgentInstance", INSTANCE_ENDPOINT],
   ["streamNodeJobLogs", JOB_LOGS_ENDPOINT],
   ["pullNodeImage", IMAGE_PULL_ENDPOINT],
+  ["previewNodeTask", TASK_PREVIEW_ENDPOINT],
 ]);
 
 /** Finds a path among the endpoints that `Client.serve` handles. */

@@ -43,6 +43,7 @@ const EVICTION_SAVE_MS = 100;
  */
 export class TaskRunner {
   readonly name: string;
+  readonly preview: TaskSetup["preview"] = (providers, next) => this.#setup.preview(providers, next);
   readonly #options: TaskRunnerOptions;
   readonly #restarts: RestartTracker;
   readonly #setup: TaskSetup;

@@ -9,13 +9,14 @@ import {
   type Node,
   type Task,
   type TaskGroup,
+  type TaskPreview,
   type TaskState,
 } from "@steppe/structs";
 
 import type { AllocationDirectory } from "../directory/allocation-directory.js";
 import { currentLogFile } from "../directory/log-files.js";
 import { taskOwner } from "../directory/task-owner.js";
-import type { StopReason, TaskContext, TaskCredentials, TaskHook } from "../hooks/hook.js";
+import type { HookProvider, StopReason, TaskContext, TaskCredentials, TaskHook } from "../hooks/hook.js";
 import type { StoredTask } from "../state/state-store.js";
 import type { RecordPart, TaskRecord } from "../state/task-records.js";
 import { namespaceOf } from "../tasks/started-tasks.js";
@@ -26,6 +27,7 @@ import * as events from "../tasks/task-events.js";
 import { taskDns, taskLimits, taskPorts } from "../tasks/task-resources.js";
 import { HookSequence } from "./hook-sequence.js";
 import { type ChangeTarget, PendingChanges } from "./pending-changes.js";
+import { previewTask, type PreviewedTask } from "./task-preview.js";
 
 /** A task that its driver is about to make run. */
 export interface TaskLaunch {
@@ -258,6 +260,14 @@ export class TaskSetup implements TaskContext {
       .flatMap((hook) => Object.entries(hook.attributes ?? {}))
       .filter(([key]) => key.startsWith(prefix));
     return redactor.redact(message, new Map(typed.map(([key, value]) => [value, key.slice(prefix.length)])));
+  }
+
+  /** @throws if only a start of the replacement can tell its values */
+  preview(providers: readonly HookProvider[], next: PreviewedTask): Promise<TaskPreview> {
+    const { directories, isolated } = this;
+    const { region, networkStatus } = this.#options;
+    const given = this.#gather(this.#hooks.all.filter((hook) => !hook.hasPreview));
+    return previewTask(providers, this, next, { ...given, region, network: networkStatus(), directories, isolated });
   }
 
   /** Call this when the task has got a process. */

@@ -29,6 +29,10 @@ export interface SecretSource {
   redact(message: string): string;
   /** Values for the function `env`, which may change while the task runs. */
   variables?(): Readonly<Record<string, string>>;
+  /** Reads the keys and values of a `secret` block. */
+  readonly readItems?: (path: string) => Promise<Readonly<Record<string, unknown>>>;
+  /** The source for the task's replacement, if this one would watch or issue what the functions read. */
+  preview?(): SecretSource;
   subscribe?(onChange: () => void): void;
   /** Stops watching everything but these paths. */
   retain?(paths: ReadonlySet<string>): void;

@@ -20,22 +20,49 @@ const VARIABLE = /\$\{([^}]*)\}/g;
 const PODMAN_ARCHIVE = /^(oci|docker)-archive:/;
 /** A name without a digest, whose tag is `latest` or left out. */
 const LATEST = /^([^@]*\/)?[^/:@]+(:latest)?$/;
+/** A node responds after a few seconds, also while it pulls. */
+export const CALL_TIMEOUT_MS = 15_000;
+export const POLL_MS = 500;
+/** Long enough for a restart of the node's agent. */
+export const SILENCE_MS_MAX = 60_000;
 const PULL_MS_MAX = 30 * 60_000;
 /** The node's own timeout is to come first, because its error says more. */
 const TIMEOUT_MARGIN_MS = 60_000;
 
+/** The fields of a task's `config` that `imagePullOf` reads. */
+export const IMAGE_FIELDS = [
+  "image",
+  "image_digests",
+  "image_pull_timeout",
+  "force_pull",
+  "load",
+  "auth",
+  "auth_soft_fail",
+  "socket",
+  "os",
+  "arch",
+  "variant",
+];
+
 export type LoginSource = Parameters<typeof registryLoginOf>[0];
 export type WantedImage = Omit<ImagePull, "Attempt">;
 
+export interface TaskScope {
+  readonly job: Job;
+  readonly group: TaskGroup;
+  readonly task: Task;
+}
+
 /**
  * The request for a pull like the one that the task makes. Undefined if only the task can get its image: it comes from
- * an archive, or it needs a value that `resolve` does not know.
+ * an archive, or `resolve` leaves a variable in it that is `unknown`.
  */
 export function imagePullOf(
   context: LoginSource,
   Namespace: string,
   task: Task,
   resolve: (text: string) => string = (text) => text,
+  unknown = /\$\{/,
 ): WantedImage | undefined {
   const { Driver } = task;
   const { image, image_digests: digests = [], auth, auth_soft_fail: softFail, force_pull, load } = task.Config ?? {};
@@ -51,7 +78,7 @@ export function imagePullOf(
     ([field, value]) => [field, textOf(value)] as const,
   );
   const texts = [image, block?.["username"], block?.["password"]].map(textOf);
-  if ([...texts, ...settings.flat()].some((text) => text.includes("${"))) return undefined;
+  if ([...texts, ...settings.flat()].some((text) => unknown.test(text))) return undefined;
   const [name = "", Username = "", Password = ""] = texts;
   if (Driver === "podman" && PODMAN_ARCHIVE.test(name)) return undefined;
   // A timeout that only the task knows is no reason to omit the pull.
@@ -71,6 +98,9 @@ export function imagePullOf(
     NamespaceIndex: context.state.get("namespaces", Namespace)?.CreateIndex ?? 0,
   };
 }
+
+export const usesArchive = ({ Driver, Config }: Task): boolean =>
+  Driver === "podman" ? PODMAN_ARCHIVE.test(String(Config?.["image"])) : Boolean(Config?.["load"]);
 
 /** A node of 0.3.0 would fail at a login that the task goes on without, so it leaves that pull to the task. */
 export const ignoresSoftFail = (node: Node | undefined, { Config }: WantedImage): boolean =>
@@ -92,7 +122,7 @@ export const pullFailureOf = ({ Status, Error: reason = "", Image }: Partial<Nod
   Status === "present" ? Image?.Warning || undefined : reason;
 
 /** Replaces the variables that the job and the node define. Those that exist only in a running task stay. */
-export function resolveOn(node: Node, scope: { job: Job; group: TaskGroup; task: Task }, text: string): string {
+export function resolveOn(node: Node, scope: TaskScope, text: string): string {
   const { Env, Templates } = scope.task;
   // A template's variables override those of the `env` block.
   const own = new Map(Templates?.some(({ Envvars }) => Envvars) ? [] : Object.entries(Env ?? {}));

@@ -1,6 +1,6 @@
 import { canPullAhead, canRunOn } from "@steppe/scheduler";
 import { callNode, type ServerContext } from "@steppe/server-context";
-import { pause } from "@steppe/shared";
+import { pause, Redactor } from "@steppe/shared";
 import type { Change } from "@steppe/state";
 import {
   type Allocation,
@@ -18,25 +18,26 @@ import {
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
 import {
+  CALL_TIMEOUT_MS,
   ignoresSoftFail,
   IMAGE_PULL_PATH,
   imagePullOf,
   isRefreshedAtStart,
   type LoginSource,
+  POLL_MS,
   pullFailureOf,
   pullLimitMs,
   resolveOn,
+  SILENCE_MS_MAX,
+  type TaskScope,
+  usesArchive,
   type WantedImage,
 } from "./image-pulls.js";
+import { previewOf, UNKNOWN_IN_PREVIEW } from "./task-previews.js";
 
 /** How many nodes pull at once. */
 const NODES_MAX = 8;
 const MOVES_PER_NODE_MAX = 32;
-/** A node responds after a few seconds, also while it pulls. */
-const CALL_TIMEOUT_MS = 15_000;
-const POLL_MS = 500;
-/** Long enough for a restart of the node's agent. */
-const SILENCE_MS_MAX = 60_000;
 const FAILURE_LENGTH_MAX = 500;
 
 export type PullContext = LeaderContext & LoginSource & Pick<ServerContext, "nodeAgents">;
@@ -132,7 +133,7 @@ export class TargetImages implements Reconciler {
       if (next.length + running.size === 0) return;
       const pullOnce = this.#sharedPulls(nodeID, next, signal);
       for (const [, move] of next) {
-        const prepared = this.#prepare(move, pullOnce).then((readiness) => (move.readiness = readiness));
+        const prepared = this.#prepare(move, pullOnce, signal).then((readiness) => (move.readiness = readiness));
         running.set(
           move,
           prepared.finally(() => running.delete(move)),
@@ -155,7 +156,7 @@ export class TargetImages implements Reconciler {
     };
   }
 
-  async #prepare({ allocID, job, group: name, nodeID }: Move, pullOnce: Pull): Promise<Readiness> {
+  async #prepare({ allocID, job, group: name, nodeID }: Move, pullOnce: Pull, signal: AbortSignal): Promise<Readiness> {
     const { state } = this.#context;
     const [alloc, node] = [state.get("allocations", allocID), state.get("nodes", nodeID)];
     const group = alloc && findGroup(job, name ?? alloc.TaskGroup);
@@ -164,16 +165,36 @@ export class TargetImages implements Reconciler {
     if (!alloc || !node || !group || !canRunOn(state, { ...alloc, Job: job }, group, node))
       return { failure: `${target} does not suit its group` };
     for (const task of group.Tasks) {
-      const resolve = (text: string): string => resolveOn(node, { job, group, task }, text);
-      const pull = imagePullOf(this.#context, alloc.Namespace, task, resolve);
+      const redactor = new Redactor();
+      const pull = await this.#findPull(alloc, node, { job, group, task }, redactor, signal);
       if (!pull || ignoresSoftFail(node, pull)) continue;
       const reason = canPullAhead(node, task)
         ? await pullAsTask(pull, pullOnce)
         : `its agent is too old to pull it for ${task.Driver}`;
-      if (reason !== undefined)
-        return { failure: `${target} cannot get ${pull.Image}: ${reason}`.slice(0, FAILURE_LENGTH_MAX) };
+      if (reason === undefined) continue;
+      return {
+        failure: `${target} cannot get ${redactor.redact(`${pull.Image}: ${reason}`)}`.slice(0, FAILURE_LENGTH_MAX),
+      };
     }
     return "ready";
+  }
+
+  /** Undefined if the task has no image, or only its start can get it. `redactor` gets the secrets in the result. */
+  async #findPull(
+    alloc: Allocation,
+    node: Node,
+    scope: TaskScope,
+    redactor: Redactor,
+    signal: AbortSignal,
+  ): Promise<WantedImage | undefined> {
+    const context = this.#context;
+    const { task } = scope;
+    if (!runsContainers(task.Driver) || usesArchive(task)) return undefined;
+    const known = imagePullOf(context, alloc.Namespace, task, (text) => resolveOn(node, scope, text));
+    const preview = known ? undefined : await previewOf(context, alloc, node, scope, signal);
+    if (!preview) return known;
+    redactor.add(preview.Secrets);
+    return imagePullOf(context, alloc.Namespace, { ...task, Config: preview.Config }, undefined, UNKNOWN_IN_PREVIEW);
   }
 
   /** Repeats the request until the pull has ended. Returns why the node lacks the image, if it does. */

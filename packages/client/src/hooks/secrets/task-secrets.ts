@@ -21,7 +21,7 @@ const RESPONSE_BYTES_MAX = 1024 * 1024;
 const UNSAFE_VARIABLES =
   /^(LD_|GLIBC_|GCONV_|MALLOC_|BASH|PYTHON|PERL|RUBY|NODE_|GIT_|SSL|OPENSSL_|(PATH|HOME|ENV|IFS|PS4|SHELLOPTS|FPATH|ZDOTDIR|_?J.*_OPTIONS|CDPATH)$)/i;
 
-type Secret = NonNullable<Task["Secrets"]>[number];
+export type Secret = NonNullable<Task["Secrets"]>[number];
 
 export interface SecretSources {
   readonly pool: ServerPool;

@@ -5,13 +5,20 @@ import type { Template } from "@steppe/structs";
 import { bytesOf, parseTemplate, type Template as ParsedTemplate } from "@steppe/template";
 
 import { AGENT_NODE } from "../../consul/template-queries.js";
-import { POLL_DELAY_MS, QueryBudget, type QueryLimits, TASK_WATCHES_MAX } from "../../servers/query-budget.js";
+import {
+  POLL_DELAY_MS,
+  QueryBudget,
+  type QueryLimits,
+  type QuerySource,
+  TASK_WATCHES_MAX,
+} from "../../servers/query-budget.js";
 import { type ChangeKind, type Dependency, WatchedQueries } from "../../servers/watched-queries.js";
 import type { RecordPart } from "../../state/task-records.js";
 import * as events from "../../tasks/task-events.js";
 import { type HookProvider, NotReady, type TaskContext, type TaskHook } from "../hook.js";
 import type { PortableContext } from "../node-context.js";
 import { parseVariables } from "./env-file.js";
+import { previewVariables } from "./preview.js";
 import { RecentInstances } from "./recent-instances.js";
 import { describeMissing, type MissingData, render, type Rendering, type RenderSources } from "./render.js";
 import { TemplateFiles, type TemplateStorage } from "./template-files.js";
@@ -71,7 +78,21 @@ export function templatesHook(
       context.task.Templates?.length
         ? new TemplatesHook(node, { settings, budget }, context, filesOf(context))
         : undefined,
+    preview: async (running, next) => {
+      const sources = { ...node, settings, pool: querySourceOf(node, budget, running) };
+      return { variables: await previewVariables(sources, running, next) };
+    },
   };
+}
+
+function querySourceOf(
+  { pool, consul }: PortableContext,
+  budget: QueryBudget,
+  { allocation, task }: TaskContext,
+): QuerySource {
+  const owner = { namespace: allocation.Namespace, task: `${allocation.ID}/${task.Name}` };
+  const servers = budget.inFrontOf(pool, owner);
+  return consul?.queries.inFrontOf(servers, owner) ?? servers;
 }
 
 /**
@@ -82,6 +103,7 @@ class TemplatesHook implements TaskHook {
   readonly name = "templates";
   readonly needsDirectory = true;
   readonly needsCredentials = true;
+  readonly hasPreview = true;
   readonly #node: PortableContext;
   readonly #settings: TemplateSettings;
   readonly #context: TaskContext;
@@ -112,20 +134,17 @@ class TemplatesHook implements TaskHook {
     context: TaskContext,
     files: TemplateStorage,
   ) {
-    const { pool, consul, clock, random, logger } = node;
+    const { clock, random, logger } = node;
     this.#node = node;
     this.#settings = settings;
     this.#context = context;
     this.#files = files;
     this.#written = context.record("templates");
-    const { allocation, task } = context;
-    this.#recentInstances = (task.Templates ?? []).map((template) =>
+    this.#recentInstances = (context.task.Templates ?? []).map((template) =>
       keepsInstances(template) ? new RecentInstances(clock) : undefined,
     );
-    const owner = { namespace: allocation.Namespace, task: `${allocation.ID}/${task.Name}` };
-    const servers = budget.inFrontOf(pool, owner);
     this.#queries = new WatchedQueries({
-      pool: consul?.queries.inFrontOf(servers, owner) ?? servers,
+      pool: querySourceOf(node, budget, context),
       token: () => context.credentials.token,
       onDenied: () => inBackground(context.credentials.renewRevoked()),
       onAccessLost: (dependency) => this.#reportDenied(dependency),

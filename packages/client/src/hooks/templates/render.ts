@@ -30,7 +30,7 @@ export interface RenderSources {
   readonly quotesValues: boolean;
   readonly queries: WatchedQueries;
   readonly secrets: SecretSource | undefined;
-  readonly files: TemplateStorage;
+  readonly files: Pick<TemplateStorage, "readable">;
   readonly settings: TemplateSettings;
   readonly nowMs: number;
   /** Collects the paths of the data that has to be watched. */

@@ -5,6 +5,7 @@ import type { SecretSource } from "../../tasks/secret-source.js";
 import type { HookProvider } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
 import { initialAttributes, watchVault } from "./fingerprint.js";
+import { hasVaultSecrets, readSecretBlocks } from "./secret-blocks.js";
 import { TokenHook } from "./token-hook.js";
 import { VariablesHook } from "./variables-hook.js";
 
@@ -21,6 +22,10 @@ export function vaultHook(node: NodeContext): HookProvider {
       if (!block && (templates ?? []).length === 0) return undefined;
       if (!settings.enabled) return new VariablesHook(node, context);
       return block ? new TokenHook(node, settings, context, block) : { name: "vault", secretSource: WITHOUT_TOKEN };
+    },
+    preview: async ({ secretSource }, next) => {
+      if (!hasVaultSecrets(next)) return {};
+      return { attributes: await readSecretBlocks(next, secretSource?.readItems ?? failWithoutToken) };
     },
   };
 }

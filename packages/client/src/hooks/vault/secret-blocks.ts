@@ -8,7 +8,7 @@ import { exactJson } from "./exact-numbers.js";
 /** Returns the keys and values of the secret at a path. */
 export type ReadItems = (path: string) => Promise<Readonly<Record<string, unknown>>>;
 
-export const hasVaultSecrets = ({ task }: TaskContext): boolean =>
+export const hasVaultSecrets = ({ task }: Pick<TaskContext, "task">): boolean =>
   task.Vault !== null && (task.Secrets ?? []).some(({ Provider }) => Provider === "vault");
 
 /** The values of the task's `secret` blocks with the provider `vault`, named `secret.NAME.KEY`. */
@@ -18,6 +18,14 @@ export const secretBlockValues = (context: TaskContext): RecordPart<Readonly<Rec
 /** Reads those values before each start. A running task keeps what it was given. @throws `NotReady` */
 export async function ensureSecretBlocks(context: TaskContext, read: ReadItems): Promise<void> {
   if (!hasVaultSecrets(context) || (context.running && secretBlockValues(context).value)) return;
+  secretBlockValues(context).set(await readSecretBlocks(context, read));
+}
+
+/** @throws `NotReady` */
+export async function readSecretBlocks(
+  context: Pick<TaskContext, "task" | "environment">,
+  read: ReadItems,
+): Promise<Record<string, string>> {
   const values: Record<string, string> = {};
   for (const { Name: name, Provider: provider, Path: path } of context.task.Secrets ?? []) {
     if (provider !== "vault") continue;
@@ -27,5 +35,5 @@ export async function ensureSecretBlocks(context: TaskContext, read: ReadItems):
     for (const [key, value] of Object.entries(items))
       values[`secret.${name}.${key}`] = typeof value === "string" ? value : exactJson(value);
   }
-  secretBlockValues(context).set(values);
+  return values;
 }

@@ -39,6 +39,8 @@ interface Entry {
   replacedExpiryMs?: number | undefined;
 }
 
+export type SecretReader = Pick<SecretCache, "read">;
+
 export const keyOf = ({ kind, path, data, destination }: SecretQuery): string =>
   `vault:${JSON.stringify([kind, path, Object.entries(data ?? {}).sort(), destination])}`;
 
@@ -87,6 +89,33 @@ export class SecretCache {
         inBackground(this.#watch(entry, entry.fetched ? "restored" : "missing"));
     }
     return { secret: entry.fetched?.secret, failure: entry.failure, replacedExpiryMs: entry.replacedExpiryMs };
+  }
+
+  /**
+   * A reader for the task's replacement. It reads a stored secret once more, because that may have changed since the
+   * last poll. It requests no other secret, because Vault might issue credentials that no task uses.
+   */
+  preview(): SecretReader {
+    const { session, token } = this.#options;
+    const fresh = new Map<string, ReturnType<SecretReader["read"]>>();
+    const read: SecretReader["read"] = (query) => {
+      const key = keyOf(query);
+      const secret = this.#entries.get(key)?.fetched?.secret;
+      if (!secret || isIssued(query, secret))
+        return { secret, failure: secret ? "" : "the running task has not read it" };
+      const loading = { secret: undefined, failure: "" };
+      if (!fresh.has(key)) {
+        fresh.set(key, loading);
+        inBackground(
+          fetchSecret(session, token(), query).then(
+            (current) => fresh.set(key, { secret: current, failure: "" }),
+            (error: unknown) => fresh.set(key, { secret: undefined, failure: errorMessage(error) }),
+          ),
+        );
+      }
+      return fresh.get(key) ?? loading;
+    };
+    return { read };
   }
 
   /** Stops watching all other keys. */

@@ -17,7 +17,7 @@ import type { NodeContext } from "../node-context.js";
 import { errors } from "./errors.js";
 import { vaultEvent } from "./events.js";
 import { ensureSecretBlocks, secretBlockValues } from "./secret-blocks.js";
-import { type FetchedSecret, SecretCache } from "./secret-cache.js";
+import { type FetchedSecret, SecretCache, type SecretReader } from "./secret-cache.js";
 import { fetchSecret } from "./secret-request.js";
 import type { VaultSession } from "./session.js";
 import { isRefusal, logIn, TokenRenewal, type VaultAuth } from "./task-token.js";
@@ -77,10 +77,15 @@ export class TokenHook implements TaskHook {
       onChange: () => this.#onChange?.(),
       onIssued: () => this.#recordIssued(),
     });
-    this.secretSource = {
-      functions: (pass) => vaultFunctions(this.#cache, this.#redactor, pass),
+    const sourceOf = (reader: SecretReader): SecretSource => ({
+      functions: (pass) => vaultFunctions(reader, this.#redactor, pass),
       redact: (message) => this.#redactor.redact(message),
       variables: () => this.#allVariables,
+    });
+    this.secretSource = {
+      ...sourceOf(this.#cache),
+      readItems: (path) => this.#readItems(path),
+      preview: () => sourceOf(this.#cache.preview()),
       subscribe: (onChange) => (this.#onChange = onChange),
       retain: (keys) => this.#cache.retain(keys),
     };

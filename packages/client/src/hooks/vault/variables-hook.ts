@@ -35,7 +35,11 @@ export class VariablesHook implements TaskHook {
   }
 
   get secretSource(): SecretSource {
-    return { functions: (pass) => this.#functions(pass), redact: (message) => this.#redactor.redact(message) };
+    return {
+      functions: (pass) => this.#functions(pass),
+      redact: (message) => this.#redactor.redact(message),
+      readItems: (path) => this.#readItems(path),
+    };
   }
 
   get attributes(): Readonly<Record<string, string>> | undefined {

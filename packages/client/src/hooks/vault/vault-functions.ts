@@ -2,13 +2,13 @@ import type { Redactor } from "@steppe/shared";
 import { requireString, type TemplateFunction } from "@steppe/template";
 
 import type { TemplatePass } from "../../tasks/secret-source.js";
-import { keyOf, type SecretCache } from "./secret-cache.js";
+import { keyOf, type SecretReader } from "./secret-cache.js";
 import type { SecretQuery, VaultSecret } from "./secret-request.js";
 import { certificateValue, secretValue } from "./template-values.js";
 
 /** The template functions of a task that has a Vault token. */
 export function vaultFunctions(
-  cache: SecretCache,
+  cache: SecretReader,
   redactor: Redactor,
   pass: TemplatePass,
 ): Record<string, TemplateFunction> {

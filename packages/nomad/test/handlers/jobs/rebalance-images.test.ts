@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from "@jest/globals";
-import { NODE_FEATURES } from "@steppe/structs";
+import { NODE_FEATURES, TASK_PREVIEW_PATH } from "@steppe/structs";
 
 import { uuid } from "../fixture.js";
 import { A, B, BeatingCluster, C, jobOf } from "../nodes/beating-cluster.js";
@@ -27,6 +27,8 @@ async function start({ Count = 1, task = {}, target = {}, logVersion = undefined
   cluster = await BeatingCluster.start({ nodes: [], logVersion });
   cluster.server.context.nodeAgents = {
     serve: ({ ID }, request) => {
+      // The old copy's node cannot tell the values of its task's variables.
+      if (request.path === TASK_PREVIEW_PATH) return Promise.resolve({ status: 200, headers: {}, body: "null" });
       pulls.push({ node: ID, ...JSON.parse(request.body.toString()) });
       if (statuses[ID] === "silent") return Promise.reject(new Error("no route"));
       const body = JSON.stringify({ Status: statuses[ID] ?? "present", Error: "denied" });

@@ -120,6 +120,8 @@ export const PORT_FORWARD_FEATURE = "port_forward";
 const ENV_QUOTING_FEATURE = "env_quoting";
 /** The feature of a node agent that follows the `Driver` and the `Config` of an `ImagePull`. */
 export const TASK_PULL_FEATURE = "task_pull";
+/** The feature of a node agent that responds to a `TaskPreviewRequest`. */
+export const TASK_PREVIEW_FEATURE = "task_preview";
 
 /** The features that this version's node agent has. */
 export const NODE_FEATURES = [
@@ -128,6 +130,7 @@ export const NODE_FEATURES = [
   PORT_FORWARD_FEATURE,
   ENV_QUOTING_FEATURE,
   TASK_PULL_FEATURE,
+  TASK_PREVIEW_FEATURE,
 ];
 
 export const hasNodeFeature = (node: Pick<Node, "Attributes"> | undefined, feature: string): boolean =>
