@@ -471,7 +471,7 @@ function makeNodeApi(options: NodeApiParts): Pick<Parts, "api" | "history" | "ba
     host: new HostStatistics({ clock, coreMHz, allocationsDirectory }),
     sampler: new UsageSampler(clock, coreMHz),
     history,
-    images: new ImagePulls(options.drivers, clock),
+    images: new ImagePulls(options.drivers, clock, options.hooks),
     ports: new PortForwards(options.networks),
     execDisabled: CLIENT.settle(config).disable_remote_exec,
   });

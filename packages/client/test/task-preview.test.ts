@@ -5,6 +5,7 @@ import { afterEach, expect, test } from "@jest/globals";
 import { systemClock as clock } from "@steppe/shared";
 import { decode, SecretSchema, TemplateSchema } from "@steppe/structs";
 
+import { artifactsHook } from "../src/hooks/artifacts/hook.js";
 import { secretsHook } from "../src/hooks/secrets/hook.js";
 import { templatesHook } from "../src/hooks/templates/hook.js";
 import { vaultHook } from "../src/hooks/vault/hook.js";
@@ -43,7 +44,7 @@ async function start(fields: object) {
     mode: 0o755,
   });
   const node = { config: {}, pool: { request }, providersDirectory, clock, random, logger, sockaddr: () => "10.0.0.1" };
-  const hooks = [vaultHook, secretsHook, templatesHook];
+  const hooks = [vaultHook, secretsHook, artifactsHook, templatesHook];
   const { setup, task } = await setUpTask(hooks, fields, node);
   stops.push(() => setup.stop("detached"));
   await setup.prepare();
@@ -79,7 +80,11 @@ test.each([
   ],
 ])("a replacement gets the present value of %s, and the running task keeps its own", async (_, fields, text) => {
   const { setup, task, preview } = await start(fields);
-  expect(await preview(text)).toEqual({ Config: { image: "second" }, Secrets: expect.arrayContaining(["second"]) });
+  expect(await preview(text)).toEqual({
+    Config: { image: "second" },
+    Artifacts: null,
+    Secrets: expect.arrayContaining(["second"]),
+  });
   expect([setup.environment.interpolate(text), task.changes]).toEqual(["first", []]);
 });
 
@@ -89,9 +94,19 @@ test("a replacement's own templates, env, meta and node count, and only used val
   expect(await preview("${meta.mirror}/${NAME}:${TAG}${GONE}", changes, ELSEWHERE, { Meta: { name: "shop" } })).toEqual(
     {
       Config: { image: "near/shop:2${GONE}" },
+      Artifacts: null,
       Secrets: ["shop"],
     },
   );
+});
+
+test("an artifact gets the values of secrets, and not those of templates, which come after it", async () => {
+  const { preview } = await start({ Env: { NAME: "env" }, ...secret("nomad"), ...env("NAME=template") });
+  const Artifacts = [{ GetterSource: "${NAME}?key=${secret.s.password}" }];
+  expect(await preview("app", { Artifacts })).toMatchObject({
+    Artifacts: [{ GetterSource: "env?key=second" }],
+    Secrets: ["second"],
+  });
 });
 
 test("a running task needs no template or secret of its own", async () => {

@@ -1,4 +1,5 @@
 export {
+  type ArchiveDownload,
   type Driver,
   type ExecProcess,
   type ExitResult,

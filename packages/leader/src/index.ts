@@ -4,7 +4,7 @@ export { RegionTable } from "./regions/region-table.js";
 export { blockTokens, revokeTokens } from "./regions/token-blocks.js";
 export { updateOwnRegion, updateRegion, updateRegions } from "./regions/region-updates.js";
 export { awaitsPromotion, deploymentEvaluation, healthyCanaries } from "./deployments/deployment-progress.js";
-export { rangeInForce } from "./cluster-network/assignments.js";
+export { assignedConfinement } from "./cluster-network/confinement.js";
 export { rollbackOf } from "./deployments/deployment-rollback.js";
 export { failDeployment } from "./deployments/deployment-failure.js";
 export { CSIClaimDriver } from "./csi/claim-driver.js";

@@ -68,6 +68,7 @@ export {
   waitsForEngine,
 } from "./rules/container-engines.js";
 export * from "./rules/jobs/dropped-fields.js";
+export * from "./rules/jobs/host-network.js";
 export * from "./rules/jobs/job-features.js";
 export * from "./rules/placement-problems.js";
 export * from "./objects/jobs/multiregion.js";

@@ -1,11 +1,14 @@
-import { writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
 import { DockerMachine, missingForDockerMachine, REGISTRY } from "../../support/containers/docker-machine.js";
 import { unlessMissing } from "../../support/prerequisite.js";
+import { until } from "../../support/until.js";
 
 const SERVER = 'CMD ["sh", "-c", "trap exit TERM; sleep inf & wait"]';
+const FILES = "127.0.0.1:8000";
 
 unlessMissing(missingForDockerMachine).describe("a release whose image the servers cannot name", () => {
   const machine = new DockerMachine();
@@ -32,8 +35,13 @@ unlessMissing(missingForDockerMachine).describe("a release whose image the serve
   const versionIn = (name: string): string[] =>
     machine.containers(name).map((id) => machine.docker("exec", id, "sh", "-c", "echo $VERSION").trim());
 
+  const downloads = (): string[] =>
+    readdirSync(join(machine.directory, "data/alloc")).filter((name) => name.startsWith("."));
+
   beforeAll(async () => {
     await machine.start();
+    mkdirSync(machine.path("files"));
+    await machine.serveFiles(FILES, machine.path("files"));
     await machine.startRegistry();
     for (const name of ["web", "proxy"])
       for (const tag of ["1", "2"]) machine.push(`${name}:${tag}`, `ENV VERSION=${name}-${tag}`, SERVER);
@@ -83,5 +91,59 @@ unlessMissing(missingForDockerMachine).describe("a release whose image the serve
     await demandPassword("proxy", "second-password");
     await run("proxy", "system", version("2"), 0);
     expect(versionIn("proxy")).toEqual(["proxy-2"]);
+  });
+
+  test.each(["service", "system"])("keeps the copy of a %s job whose image comes from an archive", async (type) => {
+    const name = `${type}-archive`;
+    // Both archives give their image the same name.
+    for (const tag of ["1", "2"]) {
+      machine.docker(
+        "import",
+        "--change",
+        `ENV VERSION=${tag}`,
+        "--change",
+        SERVER,
+        join(machine.directory, "image.tar"),
+        `${name}:1`,
+      );
+      machine.docker("save", "--output", machine.path(`files/${name}-${tag}.tar`), `${name}:1`);
+      machine.docker("rmi", `${name}:1`);
+    }
+    writeFileSync(machine.path(`files/${name}-damaged.tar`), "no archive".repeat(100));
+    const version = (TAG: string, Config = {}) => ({
+      Config: { image: `${name}:1`, load: `${name}-\${TAG}.tar`, ...Config },
+      Env: { TAG },
+      Artifacts: [
+        { GetterSource: `http://${FILES}/${name}-\${TAG}.tar?archive=false`, RelativeDest: "${NOMAD_TASK_DIR}" },
+      ],
+    });
+    await run(name, type, version("1"), 0);
+    const before = machine.containers(name);
+    expect(await run(name, type, version("typo"), 1)).toMatch(/cannot get .*failed to download .*-typo.tar: .*404/);
+    expect(await run(name, type, version("damaged"), 1)).toMatch(/cannot get .*not a tar archive/);
+    expect(await run(name, type, version("2", { load: "typo.tar" }), 1)).toMatch(
+      /cannot get .*no artifact has typo.tar/,
+    );
+    expect(await run(name, type, version("2", { image: `${REGISTRY}/typo:1` }), 1)).toMatch(/cannot get \S+typo:1/);
+    expect(machine.containers(name)).toEqual(before);
+
+    // The engine has the second image now.
+    await steppe(`job restart -yes ${name}`);
+    expect(versionIn(name)).toEqual(["1"]);
+    await run(name, type, version("2"), 0);
+    expect(versionIn(name)).toEqual(["2"]);
+    expect(downloads()).toEqual([]);
+  });
+
+  test("gives no token the secrets that the leader gets from a node", () => {
+    const request = `-X PUT -d {} -H "X-Nomad-Token: ${machine.token}" http://127.0.0.1:4646/v1/client/task-preview`;
+    expect(machine.shell(`curl -s -o /dev/null -w '%{http_code}' ${request}`)).toBe("404");
+  });
+
+  test("leaves no download behind after a crash of the agent", async () => {
+    await machine.killAgent();
+    mkdirSync(join(machine.directory, "data/alloc/.archive-abcdef/local"), { recursive: true });
+    machine.startAgent();
+    await until(() => downloads().length === 0, "the removal of the download");
   });
 });

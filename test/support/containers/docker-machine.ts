@@ -56,6 +56,7 @@ export class DockerMachine {
   #engine: ChildProcess | undefined;
   #agent: ChildProcess | undefined;
   #registry: ChildProcess | undefined;
+  #fileServer: ChildProcess | undefined;
   #nameServer: ChildProcess | undefined;
   #network: Network | undefined;
   readonly #endpoint = `unix://${this.directory}/docker.sock`;
@@ -123,6 +124,12 @@ export class DockerMachine {
     return end(this.#registry, "SIGKILL");
   }
 
+  /** Serves a directory over HTTP, at an address in the machine's own network. */
+  async serveFiles(address: string, directory: string): Promise<void> {
+    this.#fileServer = this.#spawn(["busybox", "httpd", "-f", "-p", address, "-h", directory]);
+    await until(() => this.shell(`curl -s http://${address}/ || true`) !== "", "the file server");
+  }
+
   /** Builds `NAME:TAG` from BusyBox and these lines of a Dockerfile. Afterwards only the registry has it. */
   push(name: string, ...lines: string[]): void {
     const image = `${REGISTRY}/${name}`;
@@ -181,6 +188,7 @@ export class DockerMachine {
   async stop(): Promise<void> {
     await this.killAgent();
     await this.stopRegistry();
+    await end(this.#fileServer, "SIGKILL");
     await end(this.#nameServer, "SIGKILL");
     if (this.#nameServer) execFileSync("umount", ["/etc/resolv.conf"]);
     // Docker refuses to remove a container whose removal the agent has begun.

@@ -4,8 +4,6 @@ export const errors = defineErrors({
   workInterrupted: { message: "the agent is stopping, or has newer work", status: 503 },
   needsRoot: { message: "backups need a node agent that runs as root" },
   noRepositoryDirectory: { message: "{path} does not exist: mount the same directory on all machines" },
-  noRoom: { message: "{purpose} needs {neededMiB} MiB, and the disk can spare {freeMiB} MiB" },
-  diskFilled: { message: "the disk has become nearly full during {purpose}" },
   stillInUse: { message: "allocation {allocation} still uses {name}" },
   changedWhileStopped: { message: "its files change although its tasks have stopped: another process writes to them" },
   notPausable: { message: "task {task} has no cgroup of its own on this machine, so it cannot be paused" },

@@ -7,6 +7,7 @@ import { copyAtOneInstant, diskSpace, runChild, type Survey, surveyDirectory, ty
 import { errorMessage, must, SteppeError } from "@steppe/shared";
 import type { BackupWorkResult, VolumeCopy, VolumeToSave } from "@steppe/structs";
 
+import { lacksRoom } from "../directory/spare-room.js";
 import { errors } from "./errors.js";
 import type { Pauses } from "./pauses.js";
 import { checkRoomForLog, findPostgres, savePostgres } from "./postgres.js";
@@ -137,8 +138,7 @@ async function saveWithPause(
       await copyAtOneInstant({ trees: group, target, root: workspace.root, whilePaused, signal });
     }).catch((error: unknown) => {
       const reason = [...group.flatMap(({ note }) => note ?? []), errorMessage(error)].join("; ");
-      const lacksRoom = error instanceof SteppeError && ["noRoom", "diskFilled"].includes(error.code);
-      throw (lacksRoom ? errors.noRoomForCopy : errors.copyFailed)({ reason });
+      throw (lacksRoom(error) ? errors.noRoomForCopy : errors.copyFailed)({ reason });
     });
     const copied = group.map((source, at) => ({ ...source, directory: path.join(target, `${at}`) }));
     const surveys = await survey(workspace, copied, false);

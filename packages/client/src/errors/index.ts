@@ -78,6 +78,9 @@ export const errors = defineErrors({
   badMeta: { message: "Meta must be an object of strings and nulls", status: 400 },
   secretFailed: { message: "cannot read the secret {name}: {reason}" },
   artifactFailed: { message: "failed to download artifact {source}: {reason}" },
+  archiveMissing: { message: "no artifact has {file}: check its name, and keep a .tar packed with archive = false" },
+  noRoom: { message: "{purpose} needs {neededMiB} MiB, and the disk can spare {freeMiB} MiB" },
+  diskFilled: { message: "the disk has become nearly full during {purpose}" },
   templateFailed: { message: "template: {reason}" },
   identityRefused: { message: 'the servers do not sign identity "{identity}" of task "{task}"' },
 });

@@ -1,5 +1,6 @@
 // The contract between the runners and the hooks. `hook-list.ts` in the package's root lists the hooks in their order.
 import type {
+  ArchiveDownload,
   Driver,
   TaskConfig,
   TaskDirectories,
@@ -12,6 +13,8 @@ import type { TaskOwner } from "@steppe/linux";
 import type {
   Allocation,
   AllocNetworkStatus,
+  ImageArchive,
+  ImagePull,
   Job,
   MetricName,
   Node,
@@ -94,6 +97,16 @@ export interface HookProvider {
    * need not have the hook. It rejects if only a start can tell.
    */
   preview?(running: TaskContext, next: Replacement): Promise<HookPreview>;
+  /**
+   * Lets `load` download the image archive of a task that has no allocation yet, and deletes it afterwards. Resolves
+   * with undefined if only the task's start can tell whether it gets the archive.
+   */
+  withArchive?<T>(
+    pull: ImagePull,
+    archive: ImageArchive,
+    signal: AbortSignal,
+    load: (download: ArchiveDownload) => Promise<T>,
+  ): Promise<T | undefined>;
   /** Called once when the agent starts, to remove what earlier agents left for allocations that no longer exist. */
   sweep?(isLive: (allocationId: string) => boolean): Promise<void>;
   /** Attributes that the node has from its first registration on. The machine's own fingerprint overrides them. */
@@ -121,7 +134,10 @@ export interface Replacement {
   readonly signal: AbortSignal;
 }
 
-export type HookPreview = Pick<TaskHook, "variables" | "attributes">;
+export interface HookPreview extends Pick<TaskHook, "variables" | "attributes"> {
+  /** Interpolated at their place in the list of hooks, without the variables of templates. */
+  readonly artifacts?: Task["Artifacts"];
+}
 
 /** One metric value with its labels. */
 export interface Gauge {

@@ -5,6 +5,7 @@ import type { Driver } from "@steppe/drivers";
 import { BACKGROUND, type Clock, errorMessage, pause, type Timer } from "@steppe/shared";
 import { decode, type ImagePull, ImagePullSchema, type NodeImage } from "@steppe/structs";
 
+import type { HookProvider } from "../hooks/hook.js";
 import { jsonResponse, type NodeRequest, type NodeResponse, objectBody } from "./message.js";
 
 /** Only servers call this, so it is not in the public endpoint table. */
@@ -23,6 +24,7 @@ const ABANDONED_MS = 30_000;
 /** The outcomes that are kept, because a caller repeats its request for as long as the slowest node pulls. */
 const PULLS_MAX = 200;
 
+/** `Status` is `unknown` if only the start of the task can tell whether it gets its archive. */
 type Outcome = Pick<NodeImage, "Status"> & Partial<NodeImage>;
 
 /** By name. */
@@ -40,11 +42,13 @@ interface Pull {
 export class ImagePulls {
   readonly #drivers: PullDrivers;
   readonly #clock: Clock;
+  readonly #archives: HookProvider | undefined;
   readonly #pulls = new Map<string, Pull>();
 
-  constructor(drivers: PullDrivers, clock: Clock) {
+  constructor(drivers: PullDrivers, clock: Clock, hooks: readonly HookProvider[] = []) {
     this.#drivers = drivers;
     this.#clock = clock;
+    this.#archives = hooks.find((provider) => provider.withArchive !== undefined);
   }
 
   async serve(request: NodeRequest): Promise<NodeResponse> {
@@ -85,8 +89,12 @@ export class ImagePulls {
     try {
       const name = pull.Driver || "docker";
       const driver = this.#drivers.get(name);
-      if (!driver?.pullImage) throw new Error(`the node has no ${name} driver`);
-      return { Status: "present", Image: await driver.pullImage(pull, signal) };
+      const pullImage = driver?.pullImage?.bind(driver, pull, signal);
+      if (!pullImage) throw new Error(`the node has no ${name} driver`);
+      const Image = await (pull.Archive
+        ? this.#archives?.withArchive?.(pull, pull.Archive, signal, pullImage)
+        : pullImage());
+      return Image ? { Status: "present", Image } : { Status: "unknown" };
     } catch (error) {
       return { Status: "failed", Error: errorMessage(error) };
     }

@@ -1,5 +1,5 @@
 import { addressesIn, type DestinationRule } from "@steppe/shared/destinations";
-import { type Allocation, type AssignedConfinement, findGroup, runsContainers } from "@steppe/structs";
+import { type Allocation, type AssignedConfinement, findGroup, isInHostNetwork } from "@steppe/structs";
 
 /** The kernel also connects the unspecified addresses to the loopback. */
 const leadsToLoopback = addressesIn("127.0.0.0/8", "0.0.0.0/8", "::1/128", "::/128");
@@ -22,9 +22,19 @@ export function destinationRuleOf(
 
 function buildRule(allocation: Allocation & AssignedConfinement, ownAddress: string): DestinationRule | undefined {
   const { ConfinedFrom, Namespace } = allocation;
-  if (ConfinedFrom === undefined || isInHostNetwork(allocation)) return undefined;
-  const [isInClusterNetwork, ownPorts] = [addressesIn(ConfinedFrom), portsOf(allocation)];
-  const reason = `namespace "${Namespace}" forbids the node's network`;
+  if (ConfinedFrom === undefined || isInHostNetwork(findGroup(allocation.Job, allocation.TaskGroup))) return undefined;
+  return confinedRule(Namespace, ConfinedFrom, portsOf(allocation), ownAddress);
+}
+
+/** The rule for a namespace that is confined from the cluster network's `range`, and from the node's loopback. */
+export function confinedRule(
+  namespace: string,
+  range: string,
+  ownPorts: readonly number[] = [],
+  ownAddress = "",
+): DestinationRule {
+  const isInClusterNetwork = addressesIn(range);
+  const reason = `namespace "${namespace}" forbids the node's network`;
   return (address, port) => {
     if (leadsToLoopback(address) && !ownPorts.includes(port))
       return `port ${port} of the node's loopback is not one of this group's ports, and ${reason}`;
@@ -32,16 +42,6 @@ function buildRule(allocation: Allocation & AssignedConfinement, ownAddress: str
       return `${address} is not this allocation's address in the cluster network, and ${reason}`;
     return undefined;
   };
-}
-
-/** A job can be older than its namespace's limit. */
-function isInHostNetwork({ Job, TaskGroup }: Allocation): boolean {
-  const { Networks, Tasks = [] } = findGroup(Job, TaskGroup) ?? {};
-  const [network] = Networks ?? [];
-  const isGroupOnHost = network ? ["", "host"].includes(network.Mode ?? "") : undefined;
-  return Tasks.some(
-    ({ Driver, Config }) => Config?.["network_mode"] === "host" || (isGroupOnHost ?? !runsContainers(Driver)),
-  );
 }
 
 function portsOf({ AllocatedResources }: Allocation): number[] {

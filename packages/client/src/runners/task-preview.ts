@@ -22,6 +22,7 @@ export async function previewTask(
   const signal = AbortSignal.any([next.signal, running.signal]);
   const allocation = { ...running.allocation, Job: job, TaskGroup: group.Name };
   let [added, attributes] = [kept.added, {} as Readonly<Record<string, string>>];
+  let Artifacts: TaskPreview["Artifacts"] = null;
   const environment = (): TaskEnvironment =>
     taskEnvironment({ ...kept, allocation, group, task, node, added, attributes });
   for (const provider of providers) {
@@ -31,8 +32,9 @@ export async function previewTask(
     );
     added = { ...added, ...given?.variables };
     attributes = { ...attributes, ...given?.attributes };
+    Artifacts = given?.artifacts ?? Artifacts;
   }
-  const fields = { Config: environment().interpolateValue(task.Config) as TaskPreview["Config"] };
+  const fields = { Config: environment().interpolateValue(task.Config) as TaskPreview["Config"], Artifacts };
   const text = JSON.stringify(fields);
   const isUsed = (value: string): boolean => text.includes(JSON.stringify(value).slice(1, -1));
   return { ...fields, Secrets: [...Object.values(added), ...Object.values(attributes)].filter(isUsed) };

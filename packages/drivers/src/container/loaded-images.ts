@@ -11,15 +11,20 @@ import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 
 import { isNoRoom, type TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
+import type { TaskNamespace } from "../contract/image-source.js";
 import type { Engine } from "../engine/engine.js";
 import { progressFailure, progressLines } from "../engine/progress.js";
 import type { ImageAccess } from "./image-access.js";
+import { RELEASE } from "./image-cleaner.js";
 import { inspectImage, listImages, readLayers, shortName } from "./image-details.js";
 import { ARCHIVE_SOURCE } from "./image-owners.js";
 import type { ImageSpace, Transfer } from "./image-space.js";
 import { aborted } from "./images.js";
 import { type ArchivedFile, filesIn, type ListedImage, withoutNames } from "./nameless-archive.js";
 import { tenantOf } from "./tenants.js";
+
+export type LoadingTask = TaskNamespace &
+  Pick<TaskConfig, "allocationId" | "jobID" | "taskName" | "directories" | "stateDirectory" | "abort">;
 
 const NAMES_MAX = 1_000;
 /** How long an engine may go on with a load whose agent has died. */
@@ -34,7 +39,7 @@ export async function loadArchive(
   { engine, access, space }: { readonly engine: Engine; readonly access: ImageAccess; readonly space: ImageSpace },
   api: "docker" | "libpod",
   file: string,
-  task: TaskConfig,
+  task: LoadingTask,
 ): Promise<string> {
   try {
     const listed: ListedImage[] = [];
@@ -60,7 +65,11 @@ export async function loadArchive(
         (onRefusal) => load(full, onRefusal),
         () => Promise.resolve(new Set(contents)),
       );
-    const transfer = { image: path.basename(file), subject: `${wanted.tenant},${subject}` };
+    const transfer = {
+      image: path.basename(file),
+      subject: `${wanted.tenant},${subject}`,
+      isForRelease: task.allocationId === RELEASE,
+    };
     const guarded = async (): Promise<void> =>
       await space.guard({ ...transfer, ...(await estimateLoad(engine, files)) }, acquire);
     await Promise.race([loads.run(contents.join(), guarded), aborted(task.abort, transfer.image)]);
@@ -92,11 +101,11 @@ async function estimateLoad(
 }
 
 /** The ID of the image that a task of this allocation has loaded under this name. */
-export const loadedImageId = (task: TaskConfig, name: string): Promise<string | undefined> =>
+export const loadedImageId = (task: LoadingTask, name: string): Promise<string | undefined> =>
   readIfExists(recordFile(task, name));
 
 /** The same, if this engine has the image. */
-export async function findLoadedImage(engine: Engine, task: TaskConfig, name: string): Promise<string | undefined> {
+export async function findLoadedImage(engine: Engine, task: LoadingTask, name: string): Promise<string | undefined> {
   const id = await loadedImageId(task, name);
   return id !== undefined && (await inspectImage(engine, id)) ? id : undefined;
 }
@@ -154,7 +163,7 @@ async function* readDecompressed(file: string, signal: AbortSignal): AsyncGenera
 }
 
 async function recordNames(
-  task: TaskConfig,
+  task: LoadingTask,
   listed: readonly ListedImage[],
   digests: readonly string[],
 ): Promise<void> {
@@ -172,7 +181,7 @@ async function recordNames(
   }
 }
 
-function recordFile({ stateDirectory }: TaskConfig, name: string): string {
+function recordFile({ stateDirectory }: LoadingTask, name: string): string {
   const short = shortName(name).replace(/:latest$/, "");
   return path.join(path.dirname(stateDirectory), `${createHash("sha256").update(short).digest("hex")}.image`);
 }

@@ -3,19 +3,41 @@ import { errorMessage } from "@steppe/shared";
 import { type ImagePull, type ImageReport, isStoredImage, registryHostOf } from "@steppe/structs";
 
 import { ConfigReader } from "../config/config-reader.js";
+import type { ArchiveDownload } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import type { EngineConnection } from "./container-host.js";
 import { RELEASE } from "./image-cleaner.js";
-import { parseReference, reportOf } from "./image-details.js";
+import { inspectImage, parseReference, reportOf } from "./image-details.js";
 import type { ImageRequest } from "./images.js";
+import type { LoadingTask } from "./loaded-images.js";
 import { tenantOf } from "./tenants.js";
 
 export type PullSettings = Pick<ImageRequest, "timeoutMs" | "activityTimeoutMs" | "credentials" | "libpod">;
 
 /** The `config` of the task for which the image is pulled, as far as the request has it. */
-export function taskConfigOf({ Config, Login, IsOwnLogin }: ImagePull): ConfigReader {
+export function taskConfigOf({ Image: image, Config, Login, IsOwnLogin }: ImagePull): ConfigReader {
   const login = IsOwnLogin && Login && { username: Login.Username, password: Login.Password };
-  return new ConfigReader({ ...Config, auth: [{ tls_verify: Config?.["tls_verify"], ...login }] });
+  return new ConfigReader({ ...Config, image, auth: [{ tls_verify: Config?.["tls_verify"], ...login }] });
+}
+
+/** The task for which an archive is loaded ahead. The names in the archive end with its directories. */
+export function loadingTaskOf(
+  { Namespace: namespace = "", NamespaceIndex }: ImagePull,
+  archive: ArchiveDownload,
+  abort: AbortSignal,
+): LoadingTask {
+  return { ...archive, namespace, namespaceIndex: NamespaceIndex, allocationId: RELEASE, abort };
+}
+
+/** @throws `imageFailed` */
+export async function reportLoaded(
+  { engine }: EngineConnection,
+  { Image: image }: ImagePull,
+  id: string,
+): Promise<ImageReport> {
+  const details = await inspectImage(engine, id);
+  if (!details) throw errors.imageFailed({ image, reason: "the image is missing after the load" });
+  return { ...reportOf(details, parseReference(image).name), IsPulled: false, Warning: "" };
 }
 
 /** @throws `imageFailed`, `noRoomForImage` */

@@ -262,6 +262,12 @@ export interface DriverFingerprint {
   attributes: Record<string, string>;
 }
 
+/** Stands for a task whose archive is loaded ahead. Its directories are temporary, and no allocation sees them. */
+export interface ArchiveDownload extends Pick<TaskConfig, "directories" | "stateDirectory" | "jobID" | "taskName"> {
+  /** Downloads the artifacts that can have this file. Rejects if it is missing then, or a symlink leads out. */
+  fetch(file: string): Promise<void>;
+}
+
 export interface Driver {
   readonly name: string;
   fingerprint(): Promise<DriverFingerprint>;
@@ -305,7 +311,7 @@ export interface Driver {
   /** Undefined unless the start of that task waits for a client. */
   findAttachment?(allocationId: string, taskName: string): Attach | undefined;
   /** Brings an image to the node before a task needs it. Rejects with a message for the user. */
-  pullImage?(request: ImagePull, signal: AbortSignal): Promise<ImageReport>;
+  pullImage?(request: ImagePull, signal: AbortSignal, archive?: ArchiveDownload): Promise<ImageReport>;
   /** The stores in which this node has containers or images. */
   imageStores?(): Promise<ImageStore[]>;
 }

@@ -27,11 +27,18 @@ import {
 import { groupHostname, writeHostsFile } from "../container/hosts-file.js";
 import { inspectImage } from "../container/image-details.js";
 import { type Images, rightsOf } from "../container/images.js";
-import { findLoadedImage, loadArchive, loadedImageId } from "../container/loaded-images.js";
+import { findLoadedImage, loadArchive, loadedImageId, type LoadingTask } from "../container/loaded-images.js";
 import { type CredentialSources, findCredentials } from "../container/registry-credentials.js";
-import { pullForRelease, type PullSettings, taskConfigOf } from "../container/release-images.js";
+import {
+  loadingTaskOf,
+  pullForRelease,
+  type PullSettings,
+  reportLoaded,
+  taskConfigOf,
+} from "../container/release-images.js";
 import { tenantOf } from "../container/tenants.js";
 import type {
+  ArchiveDownload,
   Attach,
   Driver,
   DriverFingerprint,
@@ -149,8 +156,7 @@ export class DockerDriver implements Driver {
     );
     const Tmpfs = temporaryMounts(reader, isPodman(version));
     await writeHostsFile(reader, task, groupHostname(task));
-    const archived = await imageFromArchive(connection, reader, task);
-    if (archived !== undefined) await this.#host.cleaner?.add(archived, "", task.allocationId);
+    const archived = await this.#imageFromArchive(connection, reader, task);
     const loaded = isStoredImage(image) ? await stored.ensure(image, task) : archived;
     const likeCompose = isLikeCompose(task.config);
     const kept = likeCompose ? await findKeptImage(engine, task) : undefined;
@@ -206,9 +212,13 @@ export class DockerDriver implements Driver {
       .catch(() => undefined);
   }
 
-  async pullImage(pull: ImagePull, signal: AbortSignal): Promise<ImageReport> {
-    const findSettings = (): Promise<PullSettings> => this.#pullSettings(pull.Image, taskConfigOf(pull));
-    return await pullForRelease(await this.#host.connect(), pull, findSettings, signal);
+  async pullImage(pull: ImagePull, signal: AbortSignal, archive?: ArchiveDownload): Promise<ImageReport> {
+    const reader = taskConfigOf(pull);
+    const connection = await this.#host.connect();
+    await archive?.fetch(resolveInside(archive.directories.local, reader.string("load")));
+    const loaded = archive && (await this.#imageFromArchive(connection, reader, loadingTaskOf(pull, archive, signal)));
+    if (loaded !== undefined) return await reportLoaded(connection, pull, loaded);
+    return await pullForRelease(connection, pull, () => this.#pullSettings(pull.Image, reader), signal);
   }
 
   async createSandbox(request: SandboxRequest): Promise<{ id: string; pid: number }> {
@@ -273,6 +283,26 @@ export class DockerDriver implements Driver {
     return address;
   }
 
+  /** The ID of the task's image, if it is in the archive of `load` or in one that its allocation has loaded before. */
+  async #imageFromArchive(
+    connection: EngineConnection,
+    reader: ConfigReader,
+    task: LoadingTask,
+  ): Promise<string | undefined> {
+    const [archive, image] = [reader.string("load"), imageOf(reader)];
+    const first =
+      archive === ""
+        ? undefined
+        : await loadArchive(connection, "docker", resolveInside(task.directories.local, archive), task);
+    // If the task's own image has just been removed, the start must fail rather than use the node's image of that name.
+    const named = () => (archive === "" ? findLoadedImage(connection.engine, task, image) : loadedImageId(task, image));
+    const id = reader.boolean("force_pull") ? undefined : await named();
+    // An archive that lacks the name has still added an image, which the node has to remove one day.
+    const added = id ?? first;
+    if (added !== undefined) await this.#host.cleaner?.add(added, "", task.allocationId);
+    return id;
+  }
+
   async #ensureImage(
     images: Images,
     digests: readonly string[],
@@ -320,20 +350,6 @@ function forEngine(spec: ContainerSpec, version: EngineVersion, task: TaskConfig
   // Only Docker passes the host name of the pause container on.
   const joins = task.network && spec.HostConfig["NetworkMode"] === `container:${task.network.container}`;
   return joins ? { ...spec, Hostname: groupHostname(task) } : spec;
-}
-
-/** The ID of the task's image, if it is in the archive of `load` or in one that its allocation has loaded before. */
-async function imageFromArchive(
-  { engine, access, space }: EngineConnection,
-  reader: ConfigReader,
-  task: TaskConfig,
-): Promise<string | undefined> {
-  const archive = reader.string("load");
-  if (archive !== "")
-    await loadArchive({ engine, access, space }, "docker", resolveInside(task.directories.local, archive), task);
-  if (reader.boolean("force_pull")) return undefined;
-  // If the task's own image has just been removed, the start must fail rather than use the node's image of that name.
-  return await (archive === "" ? findLoadedImage(engine, task, imageOf(reader)) : loadedImageId(task, imageOf(reader)));
 }
 
 const imageOf = (reader: ConfigReader): string => reader.string("image").replace(/^(docker|https?):\/\//, "");

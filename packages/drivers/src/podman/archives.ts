@@ -12,7 +12,11 @@ const ARCHIVE = /^(?:oci|docker)-archive:(.*)$/;
 const OTHER_TRANSPORT = /^(containers-storage|dir|docker-daemon|oci|ostree|sif|tarball):/;
 
 /** The file on the node for an `image` that names an archive, or undefined. @throws `badConfig`, `notAllowed` */
-export function archiveFile(image: string, { directories }: TaskConfig, rules: ContainerRules): string | undefined {
+export function archiveFile(
+  image: string,
+  { directories }: Pick<TaskConfig, "directories">,
+  rules: ContainerRules,
+): string | undefined {
   if (OTHER_TRANSPORT.test(image))
     throw errors.badConfig({ field: "image", expected: "a name, oci-archive:FILE or docker-archive:FILE" });
   const [, location] = ARCHIVE.exec(image) ?? [];

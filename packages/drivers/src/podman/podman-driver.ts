@@ -9,11 +9,26 @@ import { hasContainerEnded } from "../container/container-record.js";
 import type { ContainerRules } from "../container/container-rules.js";
 import type { ContainerSpec } from "../container/container-spec.js";
 import { writeHostsFile } from "../container/hosts-file.js";
+import { RELEASE } from "../container/image-cleaner.js";
 import { DEFAULT_PULL_TIMEOUT_MS, type Images, rightsOf } from "../container/images.js";
 import { findLoadedImage, loadArchive } from "../container/loaded-images.js";
 import { type CredentialSources, findCredentials } from "../container/registry-credentials.js";
-import { pullForRelease, type PullSettings, taskConfigOf } from "../container/release-images.js";
-import type { Driver, DriverFingerprint, HandleState, ImageStore, TaskConfig, TaskHandle } from "../contract/driver.js";
+import {
+  loadingTaskOf,
+  pullForRelease,
+  type PullSettings,
+  reportLoaded,
+  taskConfigOf,
+} from "../container/release-images.js";
+import type {
+  ArchiveDownload,
+  Driver,
+  DriverFingerprint,
+  HandleState,
+  ImageStore,
+  TaskConfig,
+  TaskHandle,
+} from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { type Engine, type EngineVersion, isPodman } from "../engine/engine.js";
 import { archiveFile } from "./archives.js";
@@ -128,9 +143,17 @@ export class PodmanDriver implements Driver {
     return await host.recover((await host.connectWithRetries()).engine, state, task, {});
   }
 
-  async pullImage(pull: ImagePull, signal: AbortSignal): Promise<ImageReport> {
+  async pullImage(pull: ImagePull, signal: AbortSignal, archive?: ArchiveDownload): Promise<ImageReport> {
     const reader = taskConfigOf(pull);
-    const connection = await this.#hostOf(reader).connect();
+    const host = this.#hostOf(reader);
+    const connection = await host.connect();
+    const file = archive && archiveFile(pull.Image, archive, this.#options.rules);
+    if (archive && file) {
+      await archive.fetch(file);
+      const id = await loadArchive(connection, "libpod", file, loadingTaskOf(pull, archive, signal));
+      await host.cleaner?.add(id, "", RELEASE);
+      return await reportLoaded(connection, pull, id);
+    }
     const wanted = platformOf(reader).length > 0 ? { ...pull, Policy: "always" } : pull;
     return await pullForRelease(connection, wanted, () => this.#pullSettings(pull.Image, reader), signal);
   }

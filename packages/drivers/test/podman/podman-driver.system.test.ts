@@ -194,6 +194,26 @@ unlessMissing(missingForEngines).describe("the podman driver", () => {
     execFileSync("tar", ["-cf", `${local}/a.tar`, compression, "."], { cwd });
   }
 
+  test("loads an archive ahead, for its namespace, and changes no name", async () => {
+    const engine = new Engine(engines.endpoint("podman"));
+    const idOf = async (image: string) => (await engine.json({ path: `/images/${encodeURIComponent(image)}/json` })).Id;
+    const puller = driver();
+    await outputOf(puller, await taskOf({ command: "true" }));
+    const original = await idOf(engines.image);
+    const task = await taskOf({});
+    const wanted = { Image: "docker-archive:local/a.tar", Digests: [], Policy: "missing", Namespace: "a" };
+    const download = { ...task, fetch: () => writeArchive(engine, task, "--gzip") };
+    const { ID } = await puller.pullImage(wanted, new AbortController().signal, download);
+    try {
+      expect([await idOf(engines.image), await idOf(ID)]).toEqual([original, expect.not.stringContaining(original)]);
+      const show = { image: ID, command: "sh", args: ["-c", "echo $TEAM"] };
+      expect(await outputOf(puller, await taskOf(show, { namespace: "a" }))).toBe("a");
+      await expect(puller.start(await taskOf(show, { namespace: "b" }))).rejects.toThrow("namespace");
+    } finally {
+      await engine.json({ method: "DELETE", path: `/images/${ID}` });
+    }
+  });
+
   test.each([
     ["podman", "podman", "--no-auto-compress"],
     ["docker", "podman", "--gzip"],

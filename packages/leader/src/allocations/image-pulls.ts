@@ -17,6 +17,7 @@ import {
 
 export const IMAGE_PULL_PATH = "/v1/client/image-pull";
 const VARIABLE = /\$\{([^}]*)\}/g;
+export const ANY_VARIABLE = /\$\{/;
 const PODMAN_ARCHIVE = /^(oci|docker)-archive:/;
 /** A name without a digest, whose tag is `latest` or left out. */
 const LATEST = /^([^@]*\/)?[^/:@]+(:latest)?$/;
@@ -29,7 +30,7 @@ const PULL_MS_MAX = 30 * 60_000;
 /** The node's own timeout is to come first, because its error says more. */
 const TIMEOUT_MARGIN_MS = 60_000;
 
-/** The fields of a task's `config` that `imagePullOf` reads. */
+/** The fields of a task's `config` that `requestFor` reads. */
 export const IMAGE_FIELDS = [
   "image",
   "image_digests",
@@ -53,34 +54,39 @@ export interface TaskScope {
   readonly task: Task;
 }
 
-/**
- * The request for a pull like the one that the task makes. Undefined if only the task can get its image: it comes from
- * an archive, or `resolve` leaves a variable in it that is `unknown`.
- */
-export function imagePullOf(
+/** Like `requestFor`, but undefined also for an image from an archive. */
+export function imagePullOf(...parameters: Parameters<typeof requestFor>): WantedImage | undefined {
+  const pull = requestFor(...parameters);
+  return pull && !usesArchive({ Driver: pull.Driver ?? "", Config: { ...pull.Config, image: pull.Image } })
+    ? pull
+    : undefined;
+}
+
+/** The request for a pull like the task's own. Undefined if `resolve` leaves a variable in it that is `unknown`. */
+export function requestFor(
   context: LoginSource,
   Namespace: string,
   task: Task,
   resolve: (text: string) => string = (text) => text,
-  unknown = /\$\{/,
+  unknown = ANY_VARIABLE,
 ): WantedImage | undefined {
   const { Driver } = task;
   const { image, image_digests: digests = [], auth, auth_soft_fail: softFail, force_pull, load } = task.Config ?? {};
-  if (!runsContainers(Driver) || typeof image !== "string" || load) return undefined;
+  if (!runsContainers(Driver) || typeof image !== "string") return undefined;
   const [block] = [auth].flat() as (Record<string, unknown> | null | undefined)[];
   const textOf = (value: unknown): string =>
     typeof value === "number" || typeof value === "boolean"
       ? String(value)
       : resolve(typeof value === "string" ? value : "");
   const { socket, os, arch, variant, image_pull_timeout: timeout } = task.Config ?? {};
-  const fields = Driver === "podman" ? { socket, os, arch, variant, tls_verify: block?.["tls_verify"] } : {};
+  const ofArchive = load ? { load, force_pull } : {};
+  const fields = Driver === "podman" ? { socket, os, arch, variant, tls_verify: block?.["tls_verify"] } : ofArchive;
   const settings = Object.entries({ ...fields, auth_soft_fail: softFail || undefined }).map(
     ([field, value]) => [field, textOf(value)] as const,
   );
   const texts = [image, block?.["username"], block?.["password"]].map(textOf);
   if ([...texts, ...settings.flat()].some((text) => unknown.test(text))) return undefined;
   const [name = "", Username = "", Password = ""] = texts;
-  if (Driver === "podman" && PODMAN_ARCHIVE.test(name)) return undefined;
   // A timeout that only the task knows is no reason to omit the pull.
   const duration = typeof timeout === "number" ? `${timeout}ns` : textOf(timeout);
   if (parseDuration(duration) !== undefined) settings.push(["image_pull_timeout", duration]);
@@ -99,7 +105,7 @@ export function imagePullOf(
   };
 }
 
-export const usesArchive = ({ Driver, Config }: Task): boolean =>
+export const usesArchive = ({ Driver, Config }: Pick<Task, "Driver" | "Config">): boolean =>
   Driver === "podman" ? PODMAN_ARCHIVE.test(String(Config?.["image"])) : Boolean(Config?.["load"]);
 
 /** A node of 0.3.0 would fail at a login that the task goes on without, so it leaves that pull to the task. */
@@ -115,11 +121,11 @@ export const pullLimitMs = ({ Config }: WantedImage): number =>
   Math.max(PULL_MS_MAX, (parseDuration(Config?.["image_pull_timeout"] ?? "") ?? 0) / NS_PER_MS + TIMEOUT_MARGIN_MS);
 
 /**
- * Why the task could not start after a pull that has ended, if it could not. A node falls back on an image that was
+ * Why the task could not start after a pull that has ended, if that is known. A node falls back on an image that was
  * built or loaded there, with a warning, which a task with `force_pull` does not.
  */
 export const pullFailureOf = ({ Status, Error: reason = "", Image }: Partial<NodeImage>): string | undefined =>
-  Status === "present" ? Image?.Warning || undefined : reason;
+  Status === "present" || Status === "unknown" ? Image?.Warning || undefined : reason;
 
 /** Replaces the variables that the job and the node define. Those that exist only in a running task stay. */
 export function resolveOn(node: Node, scope: TaskScope, text: string): string {

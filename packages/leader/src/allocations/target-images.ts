@@ -4,6 +4,7 @@ import { pause, Redactor } from "@steppe/shared";
 import type { Change } from "@steppe/state";
 import {
   type Allocation,
+  ARCHIVE_PULL_FEATURE,
   findGroup,
   hasNodeFeature,
   type ImagePull,
@@ -12,11 +13,13 @@ import {
   type Node,
   type NodeImage,
   runsContainers,
+  type Task,
   terminalStatus,
 } from "@steppe/structs";
 
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
+import { archivePullOf, mayServeOwnArchive, mayUseOthersArchive } from "./image-archives.js";
 import {
   CALL_TIMEOUT_MS,
   ignoresSoftFail,
@@ -189,12 +192,19 @@ export class TargetImages implements Reconciler {
   ): Promise<WantedImage | undefined> {
     const context = this.#context;
     const { task } = scope;
-    if (!runsContainers(task.Driver) || usesArchive(task)) return undefined;
-    const known = imagePullOf(context, alloc.Namespace, task, (text) => resolveOn(node, scope, text));
+    if (!runsContainers(task.Driver) || mayUseOthersArchive(scope)) return undefined;
+    const isArchived = usesArchive(task);
+    if (isArchived && (!hasNodeFeature(node, ARCHIVE_PULL_FEATURE) || mayServeOwnArchive(scope))) return undefined;
+    const pullOf = (own: Task, resolve?: (text: string) => string, unknown?: RegExp): WantedImage | undefined =>
+      isArchived
+        ? archivePullOf(context, { ...scope, task: own }, resolve, unknown)
+        : imagePullOf(context, alloc.Namespace, own, resolve, unknown);
+    const known = pullOf(task, (text) => resolveOn(node, scope, text));
     const preview = known ? undefined : await previewOf(context, alloc, node, scope, signal);
     if (!preview) return known;
-    redactor.add(preview.Secrets);
-    return imagePullOf(context, alloc.Namespace, { ...task, Config: preview.Config }, undefined, UNKNOWN_IN_PREVIEW);
+    const { Config, Artifacts, Secrets } = preview;
+    redactor.add(Secrets);
+    return pullOf({ ...task, Config, Artifacts }, undefined, UNKNOWN_IN_PREVIEW);
   }
 
   /** Repeats the request until the pull has ended. Returns why the node lacks the image, if it does. */

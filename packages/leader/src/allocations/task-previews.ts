@@ -20,7 +20,7 @@ import {
   type TaskPreviewRequest,
 } from "@steppe/structs";
 
-import { CALL_TIMEOUT_MS, IMAGE_FIELDS, POLL_MS, SILENCE_MS_MAX, type TaskScope } from "./image-pulls.js";
+import { CALL_TIMEOUT_MS, IMAGE_FIELDS, POLL_MS, SILENCE_MS_MAX, type TaskScope, usesArchive } from "./image-pulls.js";
 
 /** A preview has the old copy's ports. Any other variable that it leaves in a text would stay at a start too. */
 export const UNKNOWN_IN_PREVIEW = /\$\{\s*NOMAD_(\w+_)?(IP|PORT|ADDR)_/;
@@ -67,9 +67,10 @@ function requestOf({ ID: AllocID }: Allocation, target: Node, { job, group, task
   const { ID, Name, Datacenter, NodeClass, NodePool, Attributes, Meta } = target;
   const Config = Object.fromEntries(Object.entries(task.Config ?? {}).filter(([key]) => IMAGE_FIELDS.includes(key)));
   const Templates = task.Templates?.filter(({ Envvars }) => Envvars) ?? null;
+  const Artifacts = usesArchive(task) ? task.Artifacts : null;
   return {
     AllocID,
-    Job: { ...job, TaskGroups: [{ ...group, Tasks: [{ ...task, Config, Templates }] }] },
+    Job: { ...job, TaskGroups: [{ ...group, Tasks: [{ ...task, Config, Templates, Artifacts }] }] },
     Node: { ID, Name, Datacenter, NodeClass, NodePool, Attributes, Meta },
   };
 }

@@ -58,6 +58,8 @@ export interface UnpackLimits {
   readonly bytesMax: number;
   /** 0 means unlimited. */
   readonly filesMax: number;
+  /** Does not interrupt the extraction of a plain tar archive, which writes no more than its own size. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /**
@@ -69,7 +71,7 @@ export async function unpack(file: string, kind: ArchiveKind, directory: string,
   if (compression === undefined) return await unpackTar(file, directory, limits);
   const plain = `${file}.tar`;
   try {
-    await decompress(file, compression, plain, limits.bytesMax);
+    await decompress(file, compression, plain, limits);
     await unpackTar(plain, directory, limits);
   } finally {
     await rm(plain, { force: true });
@@ -86,10 +88,16 @@ export async function decompress(
   file: string,
   compression: Compression,
   target: string,
-  bytesMax: number,
+  { bytesMax, signal }: UnpackLimits,
 ): Promise<void> {
-  const plain = await DECOMPRESSORS[compression](createReadStream(file));
-  await pipeline(plain, limitBytes(bytesMax), createWriteStream(target));
+  const packed = createReadStream(file);
+  try {
+    const plain = await DECOMPRESSORS[compression](packed);
+    await pipeline(plain, limitBytes(bytesMax), createWriteStream(target), { signal });
+  } finally {
+    // An open file keeps its room on the disk after it has been deleted.
+    packed.destroy();
+  }
 }
 
 function assertFileCount(files: number, { filesMax }: UnpackLimits): void {
@@ -107,13 +115,14 @@ async function unpackTar(file: string, directory: string, limits: UnpackLimits):
     let found = await inspectTar(file);
     if (found.hasSparseFiles) {
       const plain = expandSparseFiles(file, (name) => Buffer.from(new tar.Pax({ path: name }).encode()));
-      await pipeline(plain, limitBytes(limits.bytesMax), createWriteStream(expanded));
+      await pipeline(plain, limitBytes(limits.bytesMax), createWriteStream(expanded), { signal: limits.signal });
       found = await inspectTar(expanded);
     }
     if (found.escaping !== undefined) throw linuxErrors.escapesDirectory({ path: found.escaping });
     if (found.unsupported) throw found.unsupported;
     if (found.files === 0) throw new Error("the archive has no entries: check the source");
     assertFileCount(found.files, limits);
+    limits.signal?.throwIfAborted();
     const filter = (_: string, entry: EntryData): boolean => prepareEntry(entry, found);
     await tar
       .extract({ file: found.file, cwd: directory, strict: true, preserveOwner: false, filter })
@@ -144,6 +153,7 @@ async function unpackZip(file: string, directory: string, limits: UnpackLimits):
       await zip.openReadStreamPromise(entry),
       limitBytes(left),
       createWriteStream(target, { mode: mode || 0o644 }),
+      { signal: limits.signal },
     );
     left -= entry.uncompressedSize;
   }

@@ -16,6 +16,7 @@ export interface Download {
   readonly bytesMax: number;
   readonly timeoutMs: number;
   readonly destinationRule?: DestinationRule | undefined;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** The server responded with a status other than 200. */

@@ -115,6 +115,7 @@ async function fetchSource(
     bytesMax: settings.httpBytesMax,
     timeoutMs: settings.timeoutsMs[getter],
     destinationRule,
+    signal: settings.signal,
   };
   if (getter === "file") {
     const local = await assertAllowed(address, settings);
@@ -145,12 +146,13 @@ async function unpacked(source: Source, file: string, mode: string, settings: Ar
   const kind = archiveKind(name, archive);
   if (!kind) return { path: file, isDirectory: false, name, isWholeDownload: true };
   const target = `${file}.unpacked`;
+  const limits = { bytesMax: settings.unpackedBytesMax, filesMax: settings.unpackedFilesMax, signal: settings.signal };
   if (kind.content === "file" && kind.compression) {
-    await decompress(file, kind.compression, target, settings.unpackedBytesMax);
+    await decompress(file, kind.compression, target, limits);
     return { path: target, isDirectory: false, name: name.replace(/\.(gz|bz2|xz|zst)$/, ""), isWholeDownload: true };
   }
   await mkdir(target);
-  await unpack(file, kind, target, { bytesMax: settings.unpackedBytesMax, filesMax: settings.unpackedFilesMax });
+  await unpack(file, kind, target, limits);
   const all = { path: target, isDirectory: true, name, isWholeDownload: false };
   if (mode !== "file" || source.subdirectory !== "") return all;
   const [only, ...others] = await readdir(target);

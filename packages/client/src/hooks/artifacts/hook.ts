@@ -3,7 +3,7 @@ import * as path from "node:path";
 
 import { chownTree, isWithin } from "@steppe/linux";
 import { writeDurably } from "@steppe/shared/small-file";
-import type { Artifact } from "@steppe/structs";
+import type { Artifact, Task } from "@steppe/structs";
 
 import { exists } from "../../directory/allocation-directory.js";
 import { resolveJobPath } from "../../directory/job-path.js";
@@ -11,13 +11,17 @@ import { destinationRuleOf } from "../../network/confinement.js";
 import * as events from "../../tasks/task-events.js";
 import type { HookProvider, TaskContext } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
+import { ArchiveDownloads } from "./archive-downloads.js";
 import { fetchArtifact } from "./fetch-artifact.js";
 import { type ArtifactSettings, artifactSettings } from "./settings.js";
 
 /** Downloads a task's artifacts, once for each allocation. */
 export function artifactsHook(node: NodeContext): HookProvider {
   const settings = artifactSettings(node.config);
+  const archives = new ArchiveDownloads(node);
   return {
+    sweep: () => archives.sweep(),
+    withArchive: (pull, archive, signal, load) => archives.run(pull, archive, signal, load),
     forTask: (context) =>
       context.task.Artifacts?.length
         ? {
@@ -27,6 +31,8 @@ export function artifactsHook(node: NodeContext): HookProvider {
             ensure: () => fetchAll(context, settings),
           }
         : undefined,
+    preview: (_, { task, environment }) =>
+      Promise.resolve({ artifacts: environment.interpolateValue(task.Artifacts) as Task["Artifacts"] }),
   };
 }
 

@@ -8,6 +8,8 @@ import type { Getter } from "./source.js";
 export interface ArtifactSettings {
   /** Not a setting of the node: it follows from the allocation's namespace. */
   readonly destinationRule?: DestinationRule | undefined;
+  /** Stops a download from a web server or a bucket, and its decompression. */
+  readonly signal?: AbortSignal | undefined;
   readonly timeoutsMs: Readonly<Record<Getter, number>>;
   readonly httpBytesMax: number;
   readonly unpackedBytesMax: number;

@@ -1,26 +1,5 @@
-import { rangeInForce } from "@steppe/leader";
 import { jobKey, type ReadView } from "@steppe/state";
-import {
-  type Allocation,
-  type AssignedConfinement,
-  type AssignedNamespace,
-  INGRESS_JOB,
-  namespaceAllows,
-} from "@steppe/structs";
-
-/**
- * A node sends checks and downloads artifacts from its own network. A namespace that forbids that network to tasks
- * must not give it to them in this way. In any other namespace a limit would protect nothing.
- */
-export function assignedConfinement(
-  view: ReadView,
-  { Namespace }: Allocation,
-  configuredRange: string,
-): AssignedConfinement | undefined {
-  const { EnabledNetworkModes, DisabledNetworkModes } = view.get("namespaces", Namespace)?.Capabilities ?? {};
-  if (namespaceAllows("host", EnabledNetworkModes, DisabledNetworkModes)) return undefined;
-  return { ConfinedFrom: rangeInForce(view) ?? configuredRange };
-}
+import { type Allocation, type AssignedNamespace, INGRESS_JOB } from "@steppe/structs";
 
 /** `default` is never deleted. An allocation that is older than its namespace is left from a deleted one. */
 export function assignedNamespace(

@@ -142,6 +142,7 @@ test.each([
     { Config: { image: "${meta.mirror}/${NAME}:${NOMAD_META_tag}" }, Meta: { tag: "2" }, Env: { NAME: "app" } },
     { Image: "near.example/app:2", Namespace: "default" },
   ],
+  [{ Config: { image: "app:1", load: "app.tar" } }, { Config: { load: "app.tar" }, Archive: { TaskName: "t" } }],
 ])("the node pulls as the task %j would", async (task, expected) => {
   await move(await start({ task, target: { Meta: { mirror: "near.example" } } }));
   expect(pulls).toMatchObject([expected]);
@@ -150,7 +151,13 @@ test.each([
 test.each([
   ["only the task knows the image", { task: { Config: { image: "app:${TAG}" } } }],
   ["only the task knows the login", { task: { Config: { image: "app:1", auth: [{ password: "${PASSWORD}" }] } } }],
-  ["the image is in an archive", { task: { Config: { image: "app:1", load: "app.tar" } } }],
+  [
+    "the image is in an archive, which a node of 0.3.0 cannot load ahead",
+    {
+      task: { Config: { image: "app:1", load: "app.tar" } },
+      target: { Attributes: { "kernel.name": "linux", "steppe.features": "like_compose" } },
+    },
+  ],
   ["the node is too old to pull ahead", { target: { Attributes: { "kernel.name": "linux" } } }],
 ])("a copy moves without a pull if %s", async (_, options) => {
   await move(await start(options));

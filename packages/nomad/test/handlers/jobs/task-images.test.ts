@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from "@jest/globals";
-import { NODE_FEATURES, TASK_PREVIEW_FEATURE, TASK_PREVIEW_PATH } from "@steppe/structs";
+import { ARCHIVE_PULL_FEATURE, NODE_FEATURES, TASK_PREVIEW_FEATURE, TASK_PREVIEW_PATH } from "@steppe/structs";
 
 import { A, B, BeatingCluster, jobOf } from "../nodes/beating-cluster.js";
 import { addWorker } from "../scheduling.js";
@@ -32,8 +32,8 @@ const withLogin = (tag: string, more = {}) =>
 function preview({ Job }): string {
   if (previewing === "silent") throw new Error("connection refused");
   if (previewing !== "known") return previewing === "unknown" ? "null" : "hunter2";
-  const { Config } = Job.TaskGroups[0].Tasks[0];
-  return JSON.stringify({ Config, Secrets: Object.values(VALUES) }).replace(
+  const { Config, Artifacts } = Job.TaskGroups[0].Tasks[0];
+  return JSON.stringify({ Config, Artifacts, Secrets: Object.values(VALUES) }).replace(
     /\$\{\w+\}/g,
     (name) => VALUES[name] ?? name,
   );
@@ -135,4 +135,76 @@ test("a release waits a minute for a silent agent, and then goes on", async () =
   expect(versions()).toEqual([0]);
   await cluster.pass(15);
   expect(versions()).toEqual([1]);
+});
+
+const fromArchive = (tag: string, { Config = {}, ...more } = {}) =>
+  taskOf(
+    { image: "app:1", load: "app.tar", ...Config },
+    { Artifacts: [{ GetterSource: `https://files.test/${tag}/app.tar` }], ...more },
+  );
+const jobWith = (Tasks: object[], group = {}) => jobOf("web", { Tasks, ...group });
+const startWithArchive = (features = NODE_FEATURES) => start(jobWith([fromArchive("1")]), features);
+const helper = (Lifecycle: object | null) => taskOf({ image: "helper:1" }, { Name: "helper", Lifecycle });
+
+test.each([
+  [
+    "docker",
+    { load: "app.tar", force_pull: true },
+    { Image: "app:1", Config: { load: "app.tar", force_pull: "true" } },
+  ],
+  ["podman", { image: "oci-archive:local/app.tar", load: undefined }, { Image: "oci-archive:local/app.tar" }],
+])("a %s task's last copy serves on if its archive cannot be loaded", async (Driver, Config, expected) => {
+  await startWithArchive();
+  await release(jobWith([fromArchive("${NOMAD_META_v}", { Driver, Config, Meta: { v: "2" } })]));
+  expect([versions(), previews, await failure()]).toEqual([[0], [], expect.stringContaining("cannot get")]);
+  const Archive = {
+    JobID: "web",
+    TaskName: "t",
+    Artifacts: [{ GetterSource: "https://files.test/2/app.tar" }],
+    HasOtherSource: false,
+  };
+  expect(pulls).toMatchObject([{ ...expected, Driver, Archive }]);
+  expect(pulls[0].Archive.ConfinedFrom).toBeUndefined();
+});
+
+test("an artifact's secret comes from the old copy's node, and the namespace's limits apply to its download", async () => {
+  await startWithArchive();
+  const Capabilities = { DisabledNetworkModes: ["host"] };
+  expect((await cluster.server.ask("PUT", "/v1/namespace", { Name: "default", Capabilities })).status).toBe(200);
+  await release(jobWith([fromArchive("${PASS}")]));
+  const Artifacts = [{ GetterSource: "https://files.test/hunter2/app.tar" }];
+  expect(pulls).toMatchObject([{ Archive: { Artifacts, ConfinedFrom: expect.stringContaining("/") } }]);
+});
+
+test.each([
+  ["a sticky disk", [fromArchive("2")], { EphemeralDisk: { Sticky: true } }, true],
+  ["a template", [fromArchive("2", { Templates: [{ EmbeddedTmpl: "x", DestPath: "local/app.tar" }] })], {}, true],
+  ["a prestart task", [fromArchive("2"), helper({ Hook: "prestart" })], {}, true],
+  ["a task beside it", [fromArchive("2"), helper(null)], {}, false],
+])("whether %s may provide an archive", async (_, tasks, group, HasOtherSource) => {
+  await startWithArchive();
+  await release(jobWith(tasks, group));
+  expect(pulls).toMatchObject([{ Archive: { HasOtherSource } }]);
+});
+
+test.each([
+  ["the node cannot tell", NODE_FEATURES, [fromArchive("2")], ["app:1"]],
+  [
+    "the node is of an older release",
+    NODE_FEATURES.filter((name) => name !== ARCHIVE_PULL_FEATURE),
+    [fromArchive("2")],
+    [],
+  ],
+  [
+    "a prestart sidecar may serve it",
+    NODE_FEATURES,
+    [fromArchive("2"), helper({ Hook: "prestart", Sidecar: true })],
+    ["helper:1"],
+  ],
+  ["a later task may use an image of it", NODE_FEATURES, [fromArchive("2"), helper({ Hook: "poststart" })], ["app:1"]],
+])("an archive does not hold up a release if %s", async (_, features, tasks, pulled) => {
+  await startWithArchive(features);
+  pullStatus = "unknown";
+  await release(jobWith(tasks));
+  expect([versions(), pulls.map(({ Image }) => Image)]).toEqual([[1], pulled]);
 });

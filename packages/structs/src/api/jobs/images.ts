@@ -1,6 +1,7 @@
 import type { Static } from "@sinclair/typebox";
 
 import { ConstraintSchema } from "../../objects/constraint.js";
+import { ArtifactSchema } from "../../objects/jobs/task-parts.js";
 import { always, bool, duration, int, list, map, omit, ptr, secret, str, struct } from "../../schema/builders.js";
 
 export const PULL_POLICIES = ["missing", "always", "never"];
@@ -20,6 +21,19 @@ export interface RegistryLogin extends Static<typeof RegistryLoginSchema> {}
 export const RegistryLoginRequestSchema = struct("RegistryLoginRequest", { AllocID: str(), Image: str() });
 export const RegistryLoginResponseSchema = struct("RegistryLoginResponse", { Login: ptr(RegistryLoginSchema) });
 
+/** How a task gets the archive that has its image. The node downloads and loads it, and keeps only the image. */
+const ImageArchiveSchema = struct("ImageArchive", {
+  JobID: str(),
+  TaskName: str(),
+  /** Interpolated. */
+  Artifacts: always(list(ArtifactSchema), []),
+  /** Whether the task may find the file although no artifact has it. */
+  HasOtherSource: bool(),
+  /** See `AssignedConfinement`. */
+  ConfinedFrom: omit(str()),
+});
+export interface ImageArchive extends Static<typeof ImageArchiveSchema> {}
+
 /** The servers add the namespace, and its login for the registry of `Image`. */
 export const ImagePullSchema = struct("ImagePull", {
   ...IMAGE_PULL,
@@ -32,6 +46,7 @@ export const ImagePullSchema = struct("ImagePull", {
   Driver: omit(str()),
   /** The fields of a task's `config` that affect its pull, with `tls_verify` of its `auth` block. */
   Config: omit(map(str())),
+  Archive: omit(ptr(ImageArchiveSchema)),
 });
 export interface ImagePull extends Static<typeof ImagePullSchema> {}
 

@@ -26,7 +26,7 @@ export const TaskPreviewRequestSchema = struct("TaskPreviewRequest", {
 export interface TaskPreviewRequest extends Static<typeof TaskPreviewRequestSchema> {}
 
 /** The task's fields, as a start would interpolate them now. The response is `null` if the node cannot tell. */
-export interface TaskPreview extends Pick<Task, "Config"> {
+export interface TaskPreview extends Pick<Task, "Config" | "Artifacts"> {
   /** The values in those fields that no message may show. */
   readonly Secrets: readonly string[];
 }

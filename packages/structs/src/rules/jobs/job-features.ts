@@ -122,6 +122,8 @@ const ENV_QUOTING_FEATURE = "env_quoting";
 export const TASK_PULL_FEATURE = "task_pull";
 /** The feature of a node agent that responds to a `TaskPreviewRequest`. */
 export const TASK_PREVIEW_FEATURE = "task_preview";
+/** The feature of a node agent that follows the `Archive` of an `ImagePull`. */
+export const ARCHIVE_PULL_FEATURE = "archive_pull";
 
 /** The features that this version's node agent has. */
 export const NODE_FEATURES = [
@@ -131,6 +133,7 @@ export const NODE_FEATURES = [
   ENV_QUOTING_FEATURE,
   TASK_PULL_FEATURE,
   TASK_PREVIEW_FEATURE,
+  ARCHIVE_PULL_FEATURE,
 ];
 
 export const hasNodeFeature = (node: Pick<Node, "Attributes"> | undefined, feature: string): boolean =>
