@@ -13,7 +13,11 @@ afterEach(() => jest.restoreAllMocks());
 /** Restarts two copies. The first has these events before its start. */
 async function restart(events: object[]) {
   const copies = ["a", "b"].map((ID, index) => ({
-    ...{ ID, Name: `shop.web[${index}]`, TaskGroup: "web", DesiredStatus: "run", ClientStatus: "running" },
+    ID,
+    Name: `shop.web[${index}]`,
+    TaskGroup: "web",
+    DesiredStatus: "run",
+    ClientStatus: "running",
     TaskStates: { t: { State: "running", StartedAt: "first", Events: [{ Type: "Started", Time: 1 }] } },
   }));
   const restarted: string[] = [];

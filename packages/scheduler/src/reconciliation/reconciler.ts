@@ -174,9 +174,7 @@ export function* reconcileGroup(
   yield;
   const migrating = new Set(lists.migrating);
   const moved = kept.filter((alloc) => migrating.has(alloc));
-  // This plan marks a stopping copy as lost. After any other stop, its successor would not wait for it.
-  const stopping = new Set(lists.stopping);
-  const updatable = kept.filter((alloc) => !migrating.has(alloc) && !lists.awaited.has(alloc) && !stopping.has(alloc));
+  const updatable = withoutStopping(kept, lists).filter((alloc) => !migrating.has(alloc) && !lists.awaited.has(alloc));
   const outdated = splitUpdates(job, group, updatable, rollout, classifyUpdate);
   const waits = keptVersion !== undefined;
   // A deployment that another group begins must plan canaries also for old copies that are only now replaced.
@@ -220,10 +218,15 @@ export function* reconcileGroup(
   const staying = new Set([...kept, ...canaries.own]);
   for (const alloc of due) staying.delete(alloc);
   for (const each of lists.later.filter(({ alloc }) => staying.has(alloc))) changes.later.push(each);
-  const surplus = excess.filter((alloc) => !stopping.has(alloc));
-  stopSurplus(job, group, { lists, kept, staying, excess: surplus, canaries, mayWait }, changes);
+  stopSurplus(job, group, { lists, kept, staying, excess: withoutStopping(excess, lists), canaries, mayWait }, changes);
   countUpdates({ kept, replaced, moved, due, missing, lists }, changes);
   return changes;
+}
+
+/** The plan marks those as lost. After any other stop, a successor would not wait for `stop_on_client_after`. */
+function withoutStopping(allocs: readonly Allocation[], lists: ClassifiedAllocations): Allocation[] {
+  const stopping = new Set(lists.stopping);
+  return allocs.filter((alloc) => !stopping.has(alloc));
 }
 
 function missingCopy(name: string, { stopped, keptVersion }: EarlierVersions): Placement {

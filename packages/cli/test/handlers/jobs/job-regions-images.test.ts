@@ -12,7 +12,12 @@ afterAll(() => rmSync(directory, { recursive: true }));
 
 const REGIONS = ["east", "west"];
 const JOB = {
-  ...{ ID: "web", Namespace: "default", Type: "service", Version: 1, JobModifyIndex: 5, Status: "running" },
+  ID: "web",
+  Namespace: "default",
+  Type: "service",
+  Version: 1,
+  JobModifyIndex: 5,
+  Status: "running",
   Multiregion: { Regions: REGIONS.map((Name) => ({ Name })) },
   TaskGroups: [{ Name: "g", Count: 1, Tasks: [{ Name: "t", Driver: "docker", Config: { image: "app" } }] }],
 };
@@ -26,7 +31,12 @@ test.each([
   const respond = ({ pathname, searchParams }: URL): unknown => {
     const Events = searchParams.get("region") === outdatedIn ? [FALLBACK] : [];
     const copy = {
-      ...{ ...OWN, ID: "a", Name: "web.g[0]", TaskGroup: "g", DesiredStatus: "run", ClientStatus: "running" },
+      ...OWN,
+      ID: "a",
+      Name: "web.g[0]",
+      TaskGroup: "g",
+      DesiredStatus: "run",
+      ClientStatus: "running",
       DeploymentStatus: { Healthy: true },
       TaskStates: { t: { State: "running", Restarts: 0, Events } },
     };

@@ -5,7 +5,7 @@ import { withGroups } from "./job-features.js";
 import type { SimulatedJob } from "./jobs.js";
 import type { Step } from "./scenario.js";
 
-/** The same job with `docker` as its main task's driver. Most releases that would crash have a mistyped image instead. */
+/** The same job with `docker` as its main driver. Most releases that would crash have a mistyped image instead. */
 export const withContainers = (job: SimulatedJob): SimulatedJob =>
   withGroups(job, "containers", ({ Tasks: [main, ...others] }, { name, bug }) => {
     const isMistyped = bug === "crash" && Buffer.from(name).reduce((sum, byte) => sum + byte, 0) % 3 !== 0;
