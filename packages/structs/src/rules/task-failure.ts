@@ -41,11 +41,10 @@ export function lastFailure(allocations: readonly Allocation[]): TaskFailure | u
 
 export const isOutOfMemory = (event: TaskEvent): boolean => event.Details?.["oom_killed"] === "true";
 
-/** The events that precede a requested exit, which is not a failure. */
+/** After one of these, the task's next exit was requested, and is not a failure. */
 const REQUESTED_STOP_EVENTS: ReadonlySet<string> = new Set([
   "Killing",
   "Restart Signaled",
-  "Signaling",
   "Waiting for shutdown delay",
 ]);
 
@@ -74,8 +73,9 @@ export function markFailures(events: readonly TaskEvent[]): boolean[] {
   let before: TaskEvent | undefined;
   return events.map((event, at) => {
     const isFailure = isFailureAt(events, at, eviction, before);
-    // A template can ask for a rolling restart while the task is already being stopped.
-    if (event.Type !== "Restart Waiting" && event.Type !== DEPENDENCY_RECOVERY_EVENT) before = event;
+    // Templates, checks and deployments go on reporting while the task is being stopped.
+    const isStopping = REQUESTED_STOP_EVENTS.has(before?.Type ?? "") && !["Terminated", "Started"].includes(event.Type);
+    if (!isStopping && event.Type !== "Restart Waiting" && event.Type !== DEPENDENCY_RECOVERY_EVENT) before = event;
     return isFailure;
   });
 }
@@ -89,7 +89,7 @@ function isFailureAt(events: readonly TaskEvent[], at: number, eviction: number,
   if (eviction >= 0 && at >= eviction) return at === eviction;
   if (event.Type === "Restart Signaled") return event.RestartReason?.startsWith("healthcheck:") === true;
   if (event.Type !== "Terminated") return false;
-  if (REQUESTED_STOP_EVENTS.has(before?.Type ?? "")) return false;
+  if (REQUESTED_STOP_EVENTS.has(before?.Type ?? "") || before?.Type === "Signaling") return false;
   // Only the newest events are kept, so the request may be gone. Only a restart by the restart policy has a reason.
   const next = events[at + 1];
   if (before === undefined && next?.Type === "Restarting" && next.RestartReason === "") return false;

@@ -65,3 +65,16 @@ test.each(["Started", "Terminated", "Restart Waiting"])(
     expect(countReads(1000)).toBeLessThan(11 * countReads(100));
   },
 );
+
+test.each(["Template", "Alloc Unhealthy", "Driver"])(
+  "an exit is no failure if the event %s comes during the stop",
+  (Type) => {
+    for (const request of ["Killing", "Restart Signaled"]) {
+      const restart = [STARTED, { Type: request }, { Type }, SIGNALED, restarting(""), STARTED];
+      expect(failuresIn(...restart)).toEqual([]);
+      expect(failuresIn(...restart, { Type }, SIGNALED)).toEqual(["t was ended by signal 2"]);
+    }
+    // A task can outlive a signal.
+    expect(failuresIn(STARTED, { Type: "Signaling" }, { Type }, SIGNALED)).toHaveLength(1);
+  },
+);
