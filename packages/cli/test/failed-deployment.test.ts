@@ -24,6 +24,19 @@ test.each([
   expect((out + err).includes("The version before it returns")).toBe(isAnnounced);
 });
 
+test("a failed pull is the cause, and not a copy of another group that is still starting", async () => {
+  const StatusDescription = "Failed before it replaced an old copy of group api: the new node cannot get api:typo";
+  const own = { JobID: "web", Namespace: "default", JobVersion: 1 };
+  const row = { ...own, ID, Status: "failed", StatusDescription, TaskGroups: {} };
+  const copy = { ...own, ID: "a", Name: "web.web[0]", DesiredStatus: "run", ClientStatus: "pending" };
+  const respond: RequestListener = ({ url = "" }, response) =>
+    response
+      .setHeader("Content-Type", "application/json")
+      .end(JSON.stringify(url.includes("/allocations") ? [copy] : url.includes(ID) ? row : []));
+  const { out, err } = await answeredCall(respond, ["deployment", "status", "-monitor", ID], 200);
+  expect(out + err).toContain(`has failed: ${StatusDescription}`);
+});
+
 test("a failed deployment names the counts that its revert changes", async () => {
   const StatusDescription = "db keeps crashing - rolling back to the services that ran before";
   const row = { ID, JobID: "web", Namespace: "default", JobVersion: 1, Status: "failed", TaskGroups: {} };

@@ -4,6 +4,7 @@ import type { AllocMetric, AwaitedJob, Evaluation } from "@steppe/structs";
 import { failureReason, isServing } from "@steppe/structs/outcomes";
 import {
   deploymentActive,
+  DeploymentStatusDescription,
   hasEndedInPart,
   isHeldUpByRegion,
   RESERVED_BY_NODE,
@@ -271,7 +272,9 @@ function explainFailure(
   const version = `Version ${JobVersion} of job "${job.ID}"`;
   if (Status !== "failed")
     return failed(`${version} was not released: ${StatusDescription}`, `${commandFor("timeline", job)} shows how`);
-  const unproven = allocations.filter((one) => one.DeploymentStatus?.Healthy !== true && !isServing(one));
+  // After a failed pull, a copy of another group may still be starting.
+  const suspects = StatusDescription.startsWith(DeploymentStatusDescription.failedPull) ? [] : allocations;
+  const unproven = suspects.filter((one) => one.DeploymentStatus?.Healthy !== true && !isServing(one));
   const culprit = unproven.find((one) => one.DeploymentStatus?.Healthy === false) ?? unproven[0];
   const cause = culprit ? `${culprit.Name}: ${failureReason(culprit)}` : StatusDescription;
   const next = wasReverted(deployment)
