@@ -164,6 +164,9 @@ function survivorsOf({ wanted, starts, rules, model }: Group): number {
     ...starts.map(({ release, startedMs }) => (release === established.release ? startedMs : Infinity)),
   );
   if (rules.hasTemplate && !model.variable(rules.id).between(firstMs).every(Boolean)) return 0;
+  // So has one that lacked its image.
+  const hasStopped = starts.some(({ release, endedMs }) => release === established.release && endedMs !== undefined);
+  if (rules.hasImage && hasStopped) return 0;
   const replacements = starts.filter(
     ({ release, startedMs }) => release !== established.release && startedMs > firstMs,
   );
@@ -185,6 +188,7 @@ function wrongNodes(group: Group): Problem | undefined {
     // A system job replaces a failed allocation at its next evaluation, and not before.
     const mayHaveFailed =
       own.at(-1)?.hasCrashed === true ||
+      (model.hasHappened("restore", "", 0) && own.some(({ hasCrashed }) => hasCrashed)) ||
       model.hasHappened("eviction", rules.id, 0) ||
       (rules.hasTemplate &&
         !model

@@ -28,6 +28,7 @@ interface GroupFile {
 }
 
 interface TaskFile {
+  readonly Driver?: string;
   readonly Env?: Readonly<Record<string, string>> | null | undefined;
   readonly Config?: Readonly<Record<string, unknown>> | null | undefined;
   readonly Resources: { readonly CPU: number; readonly MemoryMB: number };
@@ -67,6 +68,8 @@ export interface JobRules {
   readonly copiesMax: number;
   readonly needsLicence: boolean;
   readonly hasTemplate: boolean;
+  /** Whether a copy must pull an image before it starts. */
+  readonly hasImage: boolean;
   readonly dependency: string | undefined;
   /** Infinity if its copies keep running on a node without servers. */
   readonly stopOnClientAfterMs: number;
@@ -148,7 +151,8 @@ function rolloutRulesOf(
 const stopOnClientAfterMs = (group: GroupFile | undefined): number =>
   (group?.Disconnect?.StopOnClientAfter ?? Infinity) / 1e6;
 
-const needsOf = (group: GroupFile | undefined): Pick<JobRules, "volume" | "hasTemplate"> => ({
+const needsOf = (group: GroupFile | undefined): Pick<JobRules, "volume" | "hasTemplate" | "hasImage"> => ({
   volume: group?.Volumes?.["data"]?.Type,
   hasTemplate: Boolean(group?.Tasks[0]?.Templates?.length),
+  hasImage: group?.Tasks[0]?.Driver === "docker",
 });

@@ -198,8 +198,13 @@ export class Model {
     if (!("file" in intent)) return undefined;
     const version = versionOf(intent.file, name);
     switch (intent.kind) {
-      case "run":
-        return wanted.submit(rules, version, intent.keepsApproved);
+      case "run": {
+        // A return to the last stable version needs no promotion.
+        const isMarked = this.#marked.some(
+          (one) => one.ID === rules.id && versionOf(one, name).release === version.release,
+        );
+        return wanted.submit(rules, version, intent.keepsApproved && !isMarked);
+      }
       case "start": {
         const recent = this.group(rules.id, name).between(intent.readMs);
         return wanted.start(

@@ -70,6 +70,8 @@ export class ClientStopPromises {
     if (this.#model.hasHappened("purgeNode", settings.id, 0)) return false;
     const row = this.#state.view.get("allocations", old.allocationId);
     if (!row || isLive(row) || row.DesiredTransition?.StartFirst || row.DeploymentStatus?.Canary) return false;
+    // A move with `start_first` has had its replacement beside it, and that may have been replaced since.
+    if (this.#nodes.startsOf(row.NextAllocation ?? "").length > 0) return false;
     return row.ClientStatus === "lost" || this.#state.nowMs - (contactsMs.at(-1) ?? 0) >= GRACE_MS;
   }
 

@@ -181,6 +181,8 @@ export class DisruptionPromises {
     const group = job?.TaskGroups.find(({ Name }) => isSameName(Name, alloc.TaskGroup));
     if (!job || !group || job.Stop || job.CreateIndex !== alloc.Job.CreateIndex) return;
     if (this.#state.isRecent(this.#grownMs.get(key))) return;
+    // A copy on a silent node is unavailable already.
+    if (this.#state.isRecent(this.#silentMs.get(alloc.NodeID))) return;
     const limit = (cause === "a drain or a rebalance" ? group.Migrate : group.Update)?.MaxParallel;
     if (!limit) return;
     const copies = view

@@ -48,7 +48,10 @@ export function stopWithoutImage(entry: Entry, { before, after }: ChangeOf<"allo
   const [image, own] = [successor ? imageOf(successor.Job) : "", nodes.machineOf(after.NodeID)];
   // A prestart task with `raw_exec` may provide the image.
   const mayProvide = successor?.Job.TaskGroups[0]?.Tasks.some(({ Lifecycle }) => Lifecycle?.Hook === "prestart");
-  const works = before.DeploymentStatus?.Healthy === true && before.TaskStates?.["app"]?.Health === "healthy";
+  const works =
+    before.DeploymentStatus?.Healthy === true &&
+    !before.DeploymentStatus.Canary &&
+    before.TaskStates?.["app"]?.Health === "healthy";
   if (image === "" || !own || mayProvide || !works || state.isRecent(runTimeMs(before.ModifyTime))) return undefined;
   if (
     !nodes.startsOf(before.ID).at(-1)?.isServing ||

@@ -1,6 +1,13 @@
 import type { Random } from "@steppe/shared";
 import { jobKey, versionKey } from "@steppe/state";
-import { type Allocation, type Deployment, deploymentActive, type Job, type RebalancePlan } from "@steppe/structs";
+import {
+  type Allocation,
+  type Deployment,
+  deploymentActive,
+  type Job,
+  jobSpecEqual,
+  type RebalancePlan,
+} from "@steppe/structs";
 
 import { FAST_COLLECTOR, IMAGE_KEPT_MS } from "../cluster/server-context.js";
 import { CPU_MHZ, isSameName, MEMORY_MB } from "../model/job-file.js";
@@ -235,6 +242,9 @@ export const JOB_STEPS: Readonly<Record<string, Step>> = {
     const previous = scenario.view.get("jobVersions", versionKey(job.namespace, job.id, JobVersion - 1));
     // Only a plain stop is certain to stop the job again, and the model has no history to tell the other cases.
     if (!file || (file.Stop && (previous?.Stop !== false || scenario.parts.hasOlderServers))) return undefined;
+    // A revert to a stop is marked as stopped too.
+    if (file.Stop && previous && !file.StatusDescription && !jobSpecEqual({ ...previous, Stop: true }, file))
+      return undefined;
     const intent: Intent = file.Stop ? { kind: "revertToStop", job: job.id, file } : submission(scenario, file);
     return send(
       `job revert ${job.id} ${JobVersion}`,

@@ -182,14 +182,17 @@ const SINGLE_WRITER = { AccessMode: "single-node-writer", AttachmentMode: "file-
 /** As in the real job, so a dead node that ran a proxy stays `disconnected` to the end of the run. */
 const PROXY_GROUP = { RestartPolicy: { ...RESTART, Mode: "delay" }, Disconnect: { LostAfter: 7 * 24 * 3600 * SECOND } };
 
+/** As in the real job, so no service preempts a proxy. */
+const PROXY_JOB = { Priority: 90 };
+
 /** Stands in for Caddy. The servers know the job by its name, and the authority does not call it. */
 export const INGRESS = define(
   { id: INGRESS_JOB.ID, namespace: INGRESS_JOB.Namespace, type: "system", summary: "the proxies" },
-  { group: { ...PROXY_GROUP, Update: { ...HEALTH, MaxParallel: 1, ProgressDeadline: 15 * SECOND } } },
+  { job: PROXY_JOB, group: { ...PROXY_GROUP, Update: { ...HEALTH, MaxParallel: 1, ProgressDeadline: 15 * SECOND } } },
 );
 
 /** It has no deployment, whose evaluations would hide one that is missing. */
-export const INGRESS_WITHOUT_UPDATE = define(INGRESS, { group: PROXY_GROUP });
+export const INGRESS_WITHOUT_UPDATE = define(INGRESS, { job: PROXY_JOB, group: PROXY_GROUP });
 
 /** The kinds of jobs. Each run has a few of them. */
 export const JOB_KINDS: Readonly<Record<string, (random: Random) => SimulatedJob>> = {
