@@ -41,6 +41,8 @@ export interface AwaitedPull {
   readonly isHopeless: boolean;
   /** The search begins again, without the pulls that have failed so far. */
   readonly isRetry: boolean;
+  /** Another copy of the group serves on, so the node's own `latest` is enough. */
+  readonly isSpare: boolean;
 }
 
 /** Data reused between evaluations. It is derived from the state alone and can be dropped at any time. */

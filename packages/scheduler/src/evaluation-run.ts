@@ -66,7 +66,7 @@ export class EvaluationRun {
   readonly awaitedPulls: AwaitedPull[] = [];
   /** The groups for which `awaitsImages` holds. */
   readonly groupsWithoutImages = new Set<string>();
-  /** The groups of a service in which this plan places a copy after a search for its images. */
+  /** The groups of a service in which this plan places a copy on a node that has pulled its images. */
   readonly switchedGroups = new Set<string>();
   #recordedImageWaits: readonly AwaitedImages[] | undefined;
   #failures = 0;

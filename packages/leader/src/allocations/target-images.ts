@@ -61,6 +61,8 @@ export interface Move {
   /** The name of the group in that version, if it may differ from the allocation's. */
   readonly group?: string;
   readonly nodeID: string;
+  /** See `AwaitedPull`. */
+  readonly isSpare?: boolean;
   readiness: Readiness;
 }
 
@@ -159,7 +161,11 @@ export class TargetImages implements Reconciler {
     };
   }
 
-  async #prepare({ allocID, job, group: name, nodeID }: Move, pullOnce: Pull, signal: AbortSignal): Promise<Readiness> {
+  async #prepare(
+    { allocID, job, group: name, nodeID, isSpare }: Move,
+    pullOnce: Pull,
+    signal: AbortSignal,
+  ): Promise<Readiness> {
     const { state } = this.#context;
     const [alloc, node] = [state.get("allocations", allocID), state.get("nodes", nodeID)];
     const group = alloc && findGroup(job, name ?? alloc.TaskGroup);
@@ -172,7 +178,7 @@ export class TargetImages implements Reconciler {
       const pull = await this.#findPull(alloc, node, { job, group, task }, redactor, signal);
       if (!pull || ignoresSoftFail(node, pull)) continue;
       const reason = canPullAhead(node, task)
-        ? await pullAsTask(pull, pullOnce)
+        ? await pullAsTask(pull, pullOnce, isSpare)
         : `its agent is too old to pull it for ${task.Driver}`;
       if (reason === undefined) continue;
       return {
@@ -234,8 +240,9 @@ export class TargetImages implements Reconciler {
 }
 
 /** After a failed pull of `latest`, the node's own image is enough. A second pull would only hang as long again. */
-async function pullAsTask(wanted: WantedImage, pull: Pull): ReturnType<Pull> {
+async function pullAsTask(wanted: WantedImage, pull: Pull, isSpare = false): ReturnType<Pull> {
   if (!isRefreshedAtStart(wanted)) return await pull(wanted);
+  if (isSpare && (await pull({ ...wanted, Policy: "never" })) === undefined) return undefined;
   const reason = await pull({ ...wanted, Policy: "always" });
   return reason === undefined || (await pull({ ...wanted, Policy: "never" })) === undefined ? undefined : reason;
 }

@@ -113,7 +113,7 @@ export class ReleasePulls implements Reconciler {
   }
 
   #pullFor(key: string, wanted: AwaitedPull): void {
-    const { allocID, nodeID, job, group } = wanted;
+    const { allocID, nodeID, job, group, isSpare } = wanted;
     const searches = this.#searches.get(key) ?? new Map<string, Search>();
     const sinceMs = this.#context.clock.monotonicMs();
     const search: Search = searches.get(allocID) ?? { wanted, sinceMs, pulls: new Map(), evaluated: new Set() };
@@ -127,7 +127,7 @@ export class ReleasePulls implements Reconciler {
     if (wanted.isHopeless || search.pulls.has(nodeID)) return;
     // The scheduler has turned away from a node that still pulls.
     for (const [other, { readiness }] of search.pulls) if (readiness === "pulling") search.pulls.delete(other);
-    search.pulls.set(nodeID, this.#images.begin(key, { allocID, job, group, nodeID }));
+    search.pulls.set(nodeID, this.#images.begin(key, { allocID, job, group, nodeID, isSpare }));
   }
 
   /** A resumption of a paused deployment evaluates the job, so its pulls end with the pause. */

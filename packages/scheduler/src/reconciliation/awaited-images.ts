@@ -1,7 +1,7 @@
 // A release stops working copies only when a node has the images of their replacements. It keeps:
 // - in a service, all copies until the node of one replacement has the images, and adds none;
 // - later in its rolling update, the group's last serving copy, until the node of its own replacement has them;
-// - in a system job, the copy of each node, until that node has them.
+// - in a system job, and in a rolling update with sticky disks, the copy of each node, until that node has them.
 import { versionKey } from "@steppe/state";
 import {
   type Allocation,
@@ -16,6 +16,7 @@ import {
   isUnresponsiveNode,
   type Job,
   JobType,
+  keepsDisk,
   type Node,
   PROJECT_META,
   runsContainers,
@@ -83,8 +84,10 @@ export function imageSearchOf(
     awaitedOn(node, leaving) {
       const status = pulls.find(({ nodeID }) => nodeID === node.ID)?.status;
       if (status === "ready" || !tasks.every((task) => canPullAhead(node, task))) return undefined;
-      if (job.Type === JobType.service && hasSwitched(run, job, group))
-        if (!isRolling || hasServingCopy(run, group, [previous, ...leaving])) return undefined;
+      // A sticky disk ties the replacement to its node, and a canary that serves beside it only tries the version.
+      const mayGoElsewhere = job.Type === JobType.service && !(isRolling && keepsDisk(group));
+      const isSpare = mayGoElsewhere && isRolling && hasServingCopy(run, group, [previous, ...leaving]);
+      if (mayGoElsewhere && (isSpare || !isRolling) && hasSwitched(run, job, group)) return undefined;
       return {
         deploymentID,
         job,
@@ -94,6 +97,7 @@ export function imageSearchOf(
         failure: lastWith("failed")?.failure,
         isHopeless: status === "failed" || failed.size >= FAILED_NODES_MAX,
         isRetry,
+        isSpare,
       };
     },
   };
@@ -235,6 +239,6 @@ const hasServingCopy = ({ view, allocs, usage }: EvaluationRun, group: TaskGroup
       !usage.stops(one) && presentGroup(one) === group.Name && !leaving.includes(one) && isKnownToServe(view, one),
   );
 
-/** Whether a copy of the new version has started, or this plan has one that has not had to wait any longer. */
+/** Whether a copy of the new version has started, or this plan has one whose node has pulled its images. */
 const hasSwitched = ({ allocs, switchedGroups }: EvaluationRun, job: Job, { Name }: TaskGroup): boolean =>
   switchedGroups.has(Name) || allocs.some((one) => one.TaskGroup === Name && isOfVersion(one, job) && hasStarted(one));

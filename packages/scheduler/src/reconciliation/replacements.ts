@@ -9,7 +9,14 @@ import {
   terminalStatus,
 } from "@steppe/structs";
 import { allocationName } from "./allocation-row.js";
-import { holdsAllCopies, imageSearchOf, inPullOrder, nodeWithOldImages, outdatedCopyToJoin } from "./awaited-images.js";
+import {
+  holdsAllCopies,
+  imageSearchOf,
+  inPullOrder,
+  nodeWithOldImages,
+  outdatedCopyToJoin,
+  pullsAheadOn,
+} from "./awaited-images.js";
 import { usesDeployments } from "./deployments.js";
 import { awaitedDiskNode } from "./disk-wait.js";
 import { type EvaluationRun, isChoice } from "../evaluation-run.js";
@@ -137,7 +144,7 @@ function* placeOne(
   const rescheduleTracker = trackerOf(placement, group, run.context.nowMs);
   const [id, canary] = [run.context.random.uuid(), placement.canary ?? false];
   run.place(job, { id, name, group, deploymentID, canary, previous, rescheduleTracker }, outcome);
-  if (search) run.switchedGroups.add(group.Name);
+  if (search && pullsAheadOn(run, job, group, outcome.node)) run.switchedGroups.add(group.Name);
   if (!startsFirst) stopPredecessor(run, placement);
 }
 

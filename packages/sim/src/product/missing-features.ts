@@ -60,8 +60,8 @@ export const missingFeatures: readonly Omit<Mutation, "suite">[] = [
     name: "without the wait for images",
     needs: ["hasContainers"],
     file: "packages/scheduler/src/reconciliation/awaited-images.ts",
-    before: "if (job.Type === JobType.service && hasSwitched(run, job, group))",
-    after: "if (job.Type === JobType.service)",
+    before: "(isSpare || !isRolling) && hasSwitched(run, job, group))",
+    after: "(isSpare || !isRolling))",
   },
   {
     name: "without auto_revert",

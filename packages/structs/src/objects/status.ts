@@ -124,7 +124,7 @@ export const DeploymentStatusDescription = {
   endedInPart: "Finished, except for",
   failedAllocations: "Failed due to unhealthy allocations",
   /** The name of the group and the reason follow. */
-  failedPull: "Failed before it stopped an old copy of group",
+  failedPull: "Failed before it replaced an old copy of group",
   progressDeadline: "Failed due to progress deadline",
   pending: "Deployment is pending, waiting for peer region",
   blocked: "Deployment is complete but waiting for peer region",

@@ -6,7 +6,7 @@ import { addWorker } from "../scheduling.js";
 
 const Drivers = { docker: { Detected: true, Healthy: true }, mock_driver: { Detected: true, Healthy: true } };
 const WAIT = "an old copy of group g stays until the new node has pulled the images";
-const FAILURE = "Failed before it stopped an old copy of group g: the new node cannot get app:2: denied";
+const FAILURE = "Failed before it replaced an old copy of group g: the new node cannot get app:2: denied";
 const onNode = (RTarget: string, Weight = 100) => ({
   Affinities: [{ LTarget: "${node.unique.id}", Operand: "=", RTarget, Weight }],
 });
@@ -169,6 +169,43 @@ test("copies that are replaced together do not all follow the first pull to its 
   statuses = { missing: "present" };
   await release(version("app:2", group));
   expect([images(), new Set(nodes()).size]).toEqual([["app:2", "app:2"], 2]);
+});
+
+test.each([1, 2])("after a promotion, each of %i copies with a sticky disk waits for its own node", async (Count) => {
+  const group = { Count, EphemeralDisk: { Sticky: true }, Update: { Canary: 1, MaxParallel: 2 } };
+  await start(version("app:1", group));
+  const old = cluster.live("web").map(({ ID }) => ID);
+  await join(B);
+  await release(version("app:2", { ...group, ...onNode(B) }));
+  const StartedAt = new Date(cluster.clock.nowMs()).toISOString();
+  await cluster.report(cluster.live("web")[images().indexOf("app:2")], "running", {
+    TaskStates: { t: { State: "running", StartedAt, Health: "healthy" } },
+    DeploymentStatus: { Healthy: true, Canary: true, Timestamp: StartedAt },
+  });
+  const { ID } = await deployment();
+  await cluster.server.ask("PUT", `/v1/deployment/promote/${ID}`, { DeploymentID: ID, All: true });
+  await cluster.pass(3);
+  expect(await deployment()).toMatchObject({ Status: "failed", StatusDescription: FAILURE });
+  expect(cluster.live("web").map((one) => one.ID)).toEqual(expect.arrayContaining(old));
+});
+
+test.each([0, 3])(
+  "with max_parallel = %i, a node too old to pull ahead ends the wait of no other copy",
+  async (MaxParallel) => {
+    const group = { Count: 3, Update: { MaxParallel }, Constraints: [{ Operand: "distinct_hosts" }] };
+    await start(version("app:1", { ...group, Count: 1 }), []);
+    for (const id of [B, C]) await join(id);
+    await cluster.run(version("app:1", group));
+    await release(version("app:2", group));
+    expect(images().sort()).toEqual(["app:1", "app:1", "app:2"]);
+  },
+);
+
+test("while another copy serves, a node's own `latest` is enough, whatever the registry does", async () => {
+  await start(version("app:1", { Count: 2 }));
+  statuses = { always: "pulling", never: "present" };
+  await release(version("app", { Count: 2 }));
+  expect(images().sort()).toEqual(["app", "app:1"]);
 });
 
 test("once a new copy has started, a copy beside which another serves does not wait", async () => {

@@ -5,7 +5,7 @@ import { PullingCluster, versionOf } from "./pulling-cluster.js";
 
 const WAIT = "an old copy of group g on node aaaaaaaa stays until that node has pulled the images";
 const failureOn = (id: string): string =>
-  `Failed before it stopped an old copy of group g on node ${id.slice(0, 8)}: the node cannot get app:2: denied`;
+  `Failed before it replaced an old copy of group g on node ${id.slice(0, 8)}: the node cannot get app:2: denied`;
 const version = (image: string, group = {}) => versionOf(image, group, { Type: "system" });
 
 let web: PullingCluster;
