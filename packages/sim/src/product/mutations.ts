@@ -252,8 +252,8 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     name: "a replacement knows only its last predecessor",
     needs: ["store"],
     file: `${RECONCILIATION}/predecessors.ts`,
-    before: "hasStarted(previous) ? [] : predecessorsOf(previous);",
-    after: "predecessorsOf(previous).slice(0, 0);",
+    before: "const earlier = hasStarted(previous)",
+    after: 'const earlier = previous.ID !== ""',
   },
   {
     name: "a replacement that has waited has no predecessor",
