@@ -41,7 +41,6 @@ export type Incident =
   | "cancelQueue"
   | "deleteClaim"
   | "nodeAway"
-  | "registryAway"
   | "shutdown"
   | "journalLost"
   | "eviction"

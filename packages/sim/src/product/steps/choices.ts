@@ -10,3 +10,6 @@ export const chance = (random: Random, share: number): boolean => random.next() 
 
 /** Whole seconds from 1 to `most`. */
 export const seconds = (random: Random, most: number): number => 1 + Math.floor(random.next() * most);
+
+/** For a choice that must be the same whenever a release of that name is made. */
+export const checksumOf = (name: string): number => Buffer.from(name).reduce((sum, byte) => sum + byte, 0);

@@ -1,4 +1,5 @@
 // Settings that a seed can add to any service or system job.
+import { checksumOf } from "./choices.js";
 import type { Release, SimulatedJob } from "./jobs.js";
 
 const SLOW_STOP_MS = 6000;
@@ -105,5 +106,5 @@ export function withStopOnClient(job: SimulatedJob, seconds: number): SimulatedJ
 /** Two of three releases rename the groups, also back to a name that they have had. */
 export const withRenames = (job: SimulatedJob): SimulatedJob =>
   withGroups(job, "renamed groups", ({ Name }, { name }) => ({
-    Name: Name + ["", "_b", "_c"][Buffer.from(name).reduce((sum, byte) => sum + byte, 0) % 3],
+    Name: Name + ["", "_b", "_c"][checksumOf(name) % 3],
   }));
