@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import type { Endpoint } from "@steppe/api";
 import type { Driver } from "@steppe/drivers";
 import { BACKGROUND, type Clock, errorMessage, pause, type Timer } from "@steppe/shared";
-import { decode, type ImagePull, ImagePullSchema, type NodeImage } from "@steppe/structs";
+import { decode, IMAGE_PULL_PATH, type ImagePull, ImagePullSchema, type NodeImage } from "@steppe/structs";
 
 import type { HookProvider } from "../hooks/hook.js";
 import { jsonResponse, type NodeRequest, type NodeResponse, objectBody } from "./message.js";
@@ -11,7 +11,7 @@ import { jsonResponse, type NodeRequest, type NodeResponse, objectBody } from ".
 /** Only servers call this, so it is not in the public endpoint table. */
 export const IMAGE_PULL_ENDPOINT: Endpoint = {
   method: "PUT",
-  path: "/v1/client/image-pull",
+  path: IMAGE_PULL_PATH,
   kind: "stream",
   capability: "node:write",
   summary: "A server has this node pull an image for a release.",

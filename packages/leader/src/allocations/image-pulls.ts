@@ -15,7 +15,6 @@ import {
   type TaskGroup,
 } from "@steppe/structs";
 
-export const IMAGE_PULL_PATH = "/v1/client/image-pull";
 const VARIABLE = /\$\{([^}]*)\}/g;
 export const ANY_VARIABLE = /\$\{/;
 const PODMAN_ARCHIVE = /^(oci|docker)-archive:/;

@@ -7,6 +7,7 @@ import {
   ARCHIVE_PULL_FEATURE,
   findGroup,
   hasNodeFeature,
+  IMAGE_PULL_PATH,
   type ImagePull,
   type Job,
   JobType,
@@ -23,7 +24,6 @@ import { archivePullOf, mayServeOwnArchive, mayUseOthersArchive } from "./image-
 import {
   CALL_TIMEOUT_MS,
   ignoresSoftFail,
-  IMAGE_PULL_PATH,
   imagePullOf,
   isRefreshedAtStart,
   type LoginSource,

@@ -3,6 +3,7 @@ import { canPullAhead, obstacleToMove, type VolumeMove } from "@steppe/scheduler
 import {
   type DynamicHostVolume,
   findGroup,
+  IMAGE_PULL_PATH,
   isUnresponsiveNode,
   type Node,
   NodeEligibility,
@@ -10,13 +11,7 @@ import {
   type Task,
 } from "@steppe/structs";
 
-import {
-  ignoresSoftFail,
-  IMAGE_PULL_PATH,
-  imagePullOf,
-  pullFailureOf,
-  pullLimitMs,
-} from "../allocations/image-pulls.js";
+import { ignoresSoftFail, imagePullOf, pullFailureOf, pullLimitMs } from "../allocations/image-pulls.js";
 import { errors } from "./errors.js";
 import { requestOfNode } from "./node-work.js";
 import { sourcesOf, type StepResult, volumeOf } from "./operation.js";

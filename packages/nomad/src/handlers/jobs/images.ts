@@ -7,6 +7,7 @@ import { jobKey, type ReadView } from "@steppe/state";
 import {
   clientTerminal,
   decode,
+  IMAGE_PULL_PATH,
   type ImagePull,
   ImagePullRequestSchema,
   type Job,
@@ -105,7 +106,7 @@ async function pullOn({ state, nodeAgents }: ServerContext, node: Node, pull: Im
   const headers = { "content-type": "application/json", "content-length": String(body.length) };
   const signal = AbortSignal.timeout(NODE_TIMEOUT_MS);
   try {
-    const request = makeRequest({ method: "PUT", url: "/v1/client/image-pull", headers, body }, { signal });
+    const request = makeRequest({ method: "PUT", url: IMAGE_PULL_PATH, headers, body }, { signal });
     const response = await nodeAgents.serve(node, request);
     const text = await bodyText(response, RESPONSE_BYTES_MAX);
     if (response.status !== 200) throw new Error(text.slice(0, 500));

@@ -2,7 +2,14 @@ import { NODE_INSTANCE_PATH } from "@steppe/api";
 import type { ApiRequest, ApiResponse } from "@steppe/pipeline";
 import type { NodeAgents } from "@steppe/server-context";
 import { inBackground, must, SteppeError } from "@steppe/shared";
-import { CSI_NODE_PATHS, type CSIControllerCall, type CSIVolumeUse, type ImagePull, type Node } from "@steppe/structs";
+import {
+  CSI_NODE_PATHS,
+  type CSIControllerCall,
+  type CSIVolumeUse,
+  IMAGE_PULL_PATH,
+  type ImagePull,
+  type Node,
+} from "@steppe/structs";
 
 import type { World } from "../../world.js";
 import type { Servers } from "../cluster/servers.js";
@@ -168,7 +175,7 @@ export class Nodes implements NodeAgents {
 
   #respond(machine: Machine, agent: SimulatedNodeAgent, path: string, body: unknown): unknown {
     if (path === NODE_INSTANCE_PATH) return agent.instanceId;
-    if (path === "/v1/client/image-pull") return machine.images.pullAhead(body as ImagePull, agent.process);
+    if (path === IMAGE_PULL_PATH) return machine.images.pullAhead(body as ImagePull, agent.process);
     if (path === CSI_NODE_PATHS.controller) return this.storage.call(body as CSIControllerCall);
     if (path === CSI_NODE_PATHS.release) {
       const { AllocID, ExternalID } = body as CSIVolumeUse;

@@ -34,6 +34,9 @@ const ImageArchiveSchema = struct("ImageArchive", {
 });
 export interface ImageArchive extends Static<typeof ImageArchiveSchema> {}
 
+/** Only servers call this path of a node. */
+export const IMAGE_PULL_PATH = "/v1/client/image-pull";
+
 /** The servers add the namespace, and its login for the registry of `Image`. */
 export const ImagePullSchema = struct("ImagePull", {
   ...IMAGE_PULL,
