@@ -1,5 +1,13 @@
 import { must } from "@steppe/shared";
-import { isMeshSidecar, type Task, type TaskGroup, type TaskState, TaskStateName, wasCutShort } from "@steppe/structs";
+import {
+  isMeshSidecar,
+  type Task,
+  type TaskGroup,
+  type TaskState,
+  TaskStateName,
+  USER_RESTART_ALL_REASON,
+  wasCutShort,
+} from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
 import type { StoredProgress, StoredTask } from "../state/state-store.js";
@@ -159,7 +167,7 @@ export class AllocationTasks {
     const { open, end } = taskOrder(this.#options.group()?.Tasks ?? [], states);
     this.#isEnding = end !== undefined;
     if (this.#intention === "restart") {
-      const reason = events.restartSignaled("User requested all tasks to restart");
+      const reason = events.restartSignaled(USER_RESTART_ALL_REASON);
       for (const task of all) if (!this.#isStillNeeded(task)) task.kill(task.hasRun ? reason : undefined);
     } else if (this.#intention === "stop") {
       const leader = all.find((task) => this.definitionOf(task.name)?.Leader && !task.dead);

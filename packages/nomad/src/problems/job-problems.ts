@@ -26,6 +26,7 @@ import {
   needsEvaluation,
   nextPeriodicLaunch,
   outdatedImageReason,
+  outdatedSinceRestartReason,
   PresentHealth,
   PROJECT_META,
   reportedHealth,
@@ -315,7 +316,9 @@ function examineSchedules(view: ReadView, job: Job, nowMs: number): Verdict {
 function imageFinding(view: ReadView, job: Job): Finding | undefined {
   if (job.Type !== JobType.service && job.Type !== JobType.system) return undefined;
   const allocs = view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID));
-  const [reason] = allocs.flatMap((alloc) => outdatedImageReason(job, alloc) ?? []);
+  const [reason] = allocs.flatMap(
+    (alloc) => outdatedImageReason(job, alloc) ?? outdatedSinceRestartReason(alloc) ?? [],
+  );
   if (reason === undefined) return undefined;
   const found = jobFinding(job, { Summary: "runs an image that may be outdated" }, reason);
   const Command = `steppe job restart${namespaceFlag(job.Namespace)} ${shellWord(job.ID)}`;

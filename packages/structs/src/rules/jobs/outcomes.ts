@@ -131,6 +131,7 @@ const hasFailed = (alloc: AllocationFacts): boolean =>
 
 /** The reason in a task's events for a restart that an operator has requested. */
 export const USER_RESTART_REASON = "User requested task to restart";
+export const USER_RESTART_ALL_REASON = "User requested all tasks to restart";
 
 /**
  * - `unseen`: the servers have no sign of the request yet.
@@ -250,3 +251,19 @@ export function outdatedRestartReason(now: AllocationFacts, before?: AllocationF
   }
   return undefined;
 }
+
+/** That event's text, if no start of a task has got the newest image since an operator has last restarted it. */
+export function outdatedSinceRestartReason(alloc: AllocationFacts): string | undefined {
+  if (terminalStatus(alloc)) return undefined;
+  for (const { Events } of Object.values(alloc.TaskStates ?? {})) {
+    const request = (Events ?? []).findLastIndex(isRestartByUser);
+    const later = request < 0 ? [] : (Events ?? []).slice(request);
+    const starts = later.filter(({ Type }) => Type === "Started").length;
+    const reasons = outdatedImageTexts(later);
+    if (starts > 0 && reasons.length >= starts) return reasons.at(-1);
+  }
+  return undefined;
+}
+
+const isRestartByUser = ({ Type, RestartReason }: TaskEvent): boolean =>
+  Type === "Restart Signaled" && (RestartReason === USER_RESTART_REASON || RestartReason === USER_RESTART_ALL_REASON);
