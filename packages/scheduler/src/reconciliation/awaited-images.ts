@@ -1,6 +1,7 @@
 // A release stops working copies only when a node has the images of their replacements. It keeps:
-// - in a service, all copies until the node of one replacement has the images, and adds none;
-// - later in its rolling update, the group's last serving copy, until the node of its own replacement has them;
+// - in a service, all copies until the node of one replacement has the images, and adds none, not even a canary;
+// - in each later step of its rolling update, the copies that are due, until the node of one replacement has them;
+// - the group's last serving copy, until the node of its own replacement has them;
 // - in a system job, and in a rolling update with sticky disks, the copy of each node, until that node has them.
 import { versionKey } from "@steppe/state";
 import {
@@ -87,7 +88,7 @@ export function imageSearchOf(
       // A sticky disk ties the replacement to its node, and a canary that serves beside it only tries the version.
       const mayGoElsewhere = job.Type === JobType.service && !(isRolling && keepsDisk(group));
       const isSpare = mayGoElsewhere && isRolling && hasServingCopy(run, group, [previous, ...leaving]);
-      if (mayGoElsewhere && (isSpare || !isRolling) && hasSwitched(run, job, group)) return undefined;
+      if (mayGoElsewhere && (isSpare || !isRolling) && mayReplaceOthers(run, job, group)) return undefined;
       return {
         deploymentID,
         job,
@@ -126,8 +127,8 @@ export function inPullOrder(
 }
 
 /**
- * An outdated copy that works, if the group's rolling update has yet to get its images. The first added copy then waits
- * as that copy's replacement would. Otherwise it would take its turn, and hide a mistyped tag until the deadline.
+ * An outdated copy that works, if the group's rolling update has yet to get its images. The first canary or added
+ * copy then waits as that copy's replacement would. Otherwise it would hide a mistyped tag until the deadline.
  */
 export function outdatedCopyToJoin(run: EvaluationRun, job: Job, group: TaskGroup): Allocation | undefined {
   if (!usesDeployments(job, group) || pulledTasks(run, job, group).length === 0) return undefined;
@@ -142,12 +143,25 @@ export function outdatedCopyToJoin(run: EvaluationRun, job: Job, group: TaskGrou
   );
 }
 
-/**
- * Whether a service's group gets no copy of the new version, because its first one waits. If several waited, they would
- * all choose the same node.
- */
+/** Whether a service's group gets no copy of the new version, because its first one waits. */
 export const holdsAllCopies = (run: EvaluationRun, job: Job, group: TaskGroup): boolean =>
-  run.awaitedPulls.some((pull) => pull.group === group.Name) && !hasSwitched(run, job, group);
+  hasWaitingCopy(run, group) && !hasSwitched(run, job, group);
+
+/**
+ * Whether the group's further updates wait for the pull of an earlier one. If each had its own, they would all choose
+ * the same node, unless they have sticky disks.
+ */
+export function holdsUpdates(run: EvaluationRun, job: Job, group: TaskGroup): boolean {
+  if (keepsDisk(group)) return holdsAllCopies(run, job, group);
+  return hasWaitingCopy(run, group) && !mayReplaceOthers(run, job, group);
+}
+
+const hasWaitingCopy = ({ awaitedPulls }: EvaluationRun, { Name }: TaskGroup): boolean =>
+  awaitedPulls.some(({ group }) => group === Name);
+
+/** Each step of a rolling update needs a pull that has succeeded, because the registry can go away in between. */
+const mayReplaceOthers = (run: EvaluationRun, job: Job, group: TaskGroup): boolean =>
+  usesDeployments(job, group) ? run.switchedGroups.has(group.Name) : hasSwitched(run, job, group);
 
 /**
  * Whether a release that has begun has yet to start a copy of the group, and so to show that a node can get its images.

@@ -11,6 +11,7 @@ import {
 import { allocationName } from "./allocation-row.js";
 import {
   holdsAllCopies,
+  holdsUpdates,
   imageSearchOf,
   inPullOrder,
   nodeWithOldImages,
@@ -39,10 +40,13 @@ export function* placeAll(
   group: TaskGroup,
   { placements, missing, nextMissing, spare }: GroupChanges,
 ): Generator<void, void> {
+  const firstCanary = placements.find(({ cause }) => cause === "canary");
   for (const [i, placement] of inPullOrder(run, job, group, placements).entries()) {
-    if (placement.cause === "update" && holdsAllCopies(run, job, group)) continue;
+    if (placement.cause === "update" && holdsUpdates(run, job, group)) continue;
+    if (placement.cause === "canary" && holdsAllCopies(run, job, group)) continue;
     if (run.batchIsFull) return run.deferToNextBatch(group, placements.length - i + missing);
-    yield* placeOne(run, job, group, placement, placement.canary ? spare : run.standIns);
+    const joined = placement === firstCanary ? outdatedCopyToJoin(run, job, group) : undefined;
+    yield* placeOne(run, job, group, placement, placement.canary ? spare : run.standIns, joined);
     if (i % PLACEMENTS_PER_SLICE === 0) yield;
   }
   if (holdsAllCopies(run, job, group)) return;
@@ -74,8 +78,8 @@ export function queueBlockedGroup(run: EvaluationRun, group: TaskGroup, { placem
 }
 
 /**
- * Places one allocation. A running predecessor is stopped only if a node was found, unless it is migrating. An added
- * copy waits for the images as the replacement of `joined` would.
+ * Places one allocation. A running predecessor is stopped only if a node was found, unless it is migrating. A canary
+ * or an added copy waits for the images as the replacement of `joined` would.
  */
 function* placeOne(
   run: EvaluationRun,

@@ -60,7 +60,7 @@ export const missingFeatures: readonly Omit<Mutation, "suite">[] = [
     name: "without the wait for images",
     needs: ["hasContainers"],
     file: "packages/scheduler/src/reconciliation/awaited-images.ts",
-    before: "(isSpare || !isRolling) && hasSwitched(run, job, group))",
+    before: "(isSpare || !isRolling) && mayReplaceOthers(run, job, group))",
     after: "(isSpare || !isRolling))",
   },
   {

@@ -167,7 +167,11 @@ test("another node is found if the target is full when its pull ends", async () 
 
 test("beside a canary, the image is that of the copy's own version", async () => {
   await start({ Update: { Canary: 1 } });
+  statuses["app:2"] = "present";
   await cluster.register(jobOf("web", { Tasks: tasksOf("app:2"), Update: { Canary: 1 } }));
+  await cluster.pass(2);
+  expect(nodes()).toHaveLength(2);
+  pulls = [];
   await drain();
   expect([...new Set(pulls.map(({ Image }) => Image))]).toEqual(["app:1"]);
 });

@@ -1,9 +1,11 @@
 import { afterEach, expect, test } from "@jest/globals";
+import { jobKey } from "@steppe/state";
 import { NODE_FEATURES, PROJECT_META } from "@steppe/structs";
 
 import { A, B, BeatingCluster, C, jobOf } from "../nodes/beating-cluster.js";
 import { addWorker } from "../scheduling.js";
 
+const D = "dddddddd-0000-4000-8000-000000000000";
 const Drivers = { docker: { Detected: true, Healthy: true }, mock_driver: { Detected: true, Healthy: true } };
 const WAIT = "an old copy of group g stays until the new node has pulled the images";
 const FAILURE = "Failed before it replaced an old copy of group g: the new node cannot get app:2: denied";
@@ -57,6 +59,23 @@ async function pause(): Promise<void> {
   const { ID } = await deployment();
   const response = await cluster.server.ask("PUT", `/v1/deployment/pause/${ID}`, { DeploymentID: ID, Pause: true });
   expect(response.status).toBe(200);
+}
+
+async function promote(): Promise<void> {
+  const { ID } = await deployment();
+  const response = await cluster.server.ask("PUT", `/v1/deployment/promote/${ID}`, { DeploymentID: ID, All: true });
+  expect(response.status).toBe(200);
+  await cluster.pass(3);
+}
+
+async function startNewCopies(): Promise<void> {
+  const StartedAt = new Date(cluster.clock.nowMs()).toISOString();
+  for (const alloc of cluster.live("web").filter(({ ClientStatus }) => ClientStatus === "pending"))
+    await cluster.report(alloc, "running", {
+      TaskStates: { t: { State: "running", StartedAt, Health: "healthy" } },
+      DeploymentStatus: { ...alloc.DeploymentStatus, Healthy: true, Timestamp: StartedAt },
+    });
+  await cluster.pass(3);
 }
 
 test("the last copy serves during a slow pull, also under a new leader and past the progress deadline", async () => {
@@ -176,15 +195,10 @@ test.each([1, 2])("after a promotion, each of %i copies with a sticky disk waits
   await start(version("app:1", group));
   const old = cluster.live("web").map(({ ID }) => ID);
   await join(B);
+  statuses[B] = "present";
   await release(version("app:2", { ...group, ...onNode(B) }));
-  const StartedAt = new Date(cluster.clock.nowMs()).toISOString();
-  await cluster.report(cluster.live("web")[images().indexOf("app:2")], "running", {
-    TaskStates: { t: { State: "running", StartedAt, Health: "healthy" } },
-    DeploymentStatus: { Healthy: true, Canary: true, Timestamp: StartedAt },
-  });
-  const { ID } = await deployment();
-  await cluster.server.ask("PUT", `/v1/deployment/promote/${ID}`, { DeploymentID: ID, All: true });
-  await cluster.pass(3);
+  await startNewCopies();
+  await promote();
   expect(await deployment()).toMatchObject({ Status: "failed", StatusDescription: FAILURE });
   expect(cluster.live("web").map((one) => one.ID)).toEqual(expect.arrayContaining(old));
 });
@@ -208,18 +222,76 @@ test("while another copy serves, a node's own `latest` is enough, whatever the r
   expect(images().sort()).toEqual(["app", "app:1"]);
 });
 
-test("once a new copy has started, a copy beside which another serves does not wait", async () => {
-  await start(version("app:1", { Count: 2 }));
+test("each step of a rolling update waits for a pull of its own", async () => {
+  await start(version("app:1", { Count: 3 }));
   statuses[A] = "present";
-  await release(version("app:2", { Count: 2 }));
+  await release(version("app:2", { Count: 3 }));
   statuses[A] = "pulling";
-  const StartedAt = new Date(cluster.clock.nowMs()).toISOString();
-  await cluster.report(cluster.live("web")[images().indexOf("app:2")], "running", {
-    TaskStates: { t: { State: "running", StartedAt, Health: "healthy" } },
-    DeploymentStatus: { Healthy: true, Timestamp: StartedAt },
-  });
+  await startNewCopies();
+  expect([images().sort(), await notes()]).toEqual([["app:1", "app:1", "app:2"], expect.stringContaining(WAIT)]);
+  statuses[A] = "present";
   await cluster.pass(2);
-  expect(images()).toEqual(["app:2", "app:2"]);
+  expect(images().sort()).toEqual(["app:1", "app:2", "app:2"]);
+});
+
+test("the copies of a later step wait for one pull, and do not all follow it to its node", async () => {
+  const group = { Count: 5, Update: { MaxParallel: 2 } };
+  await start(version("app:1", group));
+  statuses[A] = "present";
+  await release(version("app:2", group));
+  for (const id of [B, C]) await join(id);
+  [pulls, statuses] = [[], { missing: "pulling" }];
+  await startNewCopies();
+  expect([images().filter((image) => image === "app:1").length, new Set(pulls.map(({ node }) => node)).size]).toEqual([
+    3, 1,
+  ]);
+  statuses.missing = "present";
+  await cluster.pass(2);
+  expect(
+    nodes()
+      .filter((id) => id !== A)
+      .sort(),
+  ).toEqual([B, C]);
+});
+
+test.each([1, 2])(
+  "with max_parallel = %i, a promotion while the registry is down stops no copy for one that cannot start",
+  async (MaxParallel) => {
+    const group = { Count: 3, Update: { Canary: 1, MaxParallel }, Constraints: [{ Operand: "distinct_hosts" }] };
+    await start(version("app:1", { ...group, Count: 1, Update: {} }));
+    for (const id of [B, C]) await join(id);
+    await cluster.run(version("app:1", group));
+    await join(D);
+    statuses[D] = "present";
+    await release(version("app:2", group));
+    await startNewCopies();
+    await promote();
+    expect(await deployment()).toMatchObject({ Status: "failed", StatusDescription: FAILURE });
+    expect(images().sort()).toEqual(["app:1", "app:1", "app:2"]);
+  },
+);
+
+test.each([
+  [1, 1],
+  [2, 1],
+  [2, 2],
+])("with %i copies and %i canaries, a mistyped tag fails at once", async (Count, Canary) => {
+  await start(version("app:1", { Count }));
+  await join(B);
+  await release(version("app:2", { Count, Update: { Canary } }));
+  expect(await deployment()).toMatchObject({ Status: "failed", StatusDescription: FAILURE });
+  expect(cluster.server.state.byIndex("allocations", "byJob", jobKey("default", "web"))).toHaveLength(Count);
+});
+
+test("canaries begin after the first one's pull, and do not all follow it to its node", async () => {
+  await start(version("app:1", { Count: 2 }));
+  for (const id of [B, C]) await join(id);
+  statuses.missing = "pulling";
+  await release(version("app:2", { Count: 2, Update: { Canary: 2 } }));
+  expect([images(), await notes()]).toEqual([["app:1", "app:1"], expect.stringContaining(WAIT)]);
+  statuses.missing = "present";
+  await cluster.pass(2);
+  expect(nodes().sort()).toEqual([A, A, B, C]);
 });
 
 test.each([

@@ -40,26 +40,39 @@ export function imageOf({ TaskGroups }: Job): string {
   return task?.Driver === "docker" ? (task.Config?.["image"] as string) : "";
 }
 
-/** An update stops a copy that works only when a node has the new image, and in a system job only its own node. */
+/**
+ * An update stops a copy that works only when a node has the new image. In a system job, and in an update of one copy
+ * at a time, that must be the node of its replacement.
+ */
 export function stopWithoutImage(entry: Entry, { before, after }: ChangeOf<"allocations">): Problem | undefined {
   const { nodes, view, known, state } = entry;
   if (!before || !after || !isLive(before) || !after.DesiredDescription?.includes("is being updated")) return undefined;
   const successor = view.get("allocations", after.NextAllocation ?? "");
-  const [image, own] = [successor ? imageOf(successor.Job) : "", nodes.machineOf(after.NodeID)];
+  const image = successor ? imageOf(successor.Job) : "";
   // A prestart task with `raw_exec` may provide the image.
   const mayProvide = successor?.Job.TaskGroups[0]?.Tasks.some(({ Lifecycle }) => Lifecycle?.Hook === "prestart");
   const works =
     before.DeploymentStatus?.Healthy === true &&
     !before.DeploymentStatus.Canary &&
     before.TaskStates?.["app"]?.Health === "healthy";
-  if (image === "" || !own || mayProvide || !works || state.isRecent(runTimeMs(before.ModifyTime))) return undefined;
+  if (
+    image === "" ||
+    !nodes.machineOf(after.NodeID) ||
+    mayProvide ||
+    !works ||
+    state.isRecent(runTimeMs(before.ModifyTime))
+  )
+    return undefined;
   if (
     !nodes.startsOf(before.ID).at(-1)?.isServing ||
     isSilentNode(view.get("nodes", after.NodeID)) ||
     !known.has("nodes", after.NodeID)
   )
     return undefined;
-  if ((after.Job.Type === "system" ? [own] : nodes.machines).some(({ images }) => images.has(image))) return undefined;
+  const isStepwise = successor?.DeploymentID && successor.Job.TaskGroups[0]?.Update?.MaxParallel === 1;
+  const pullers =
+    after.Job.Type === "system" || isStepwise ? [nodes.machineOf(successor?.NodeID ?? "")] : nodes.machines;
+  if (pullers.some((machine) => machine?.images.has(image))) return undefined;
   const text = `${describe(after)} stops for ${image}, which has not been pulled`;
   return { rule: "old copies wait for the images", text, job: after.JobID };
 }
