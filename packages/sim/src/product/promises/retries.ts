@@ -1,4 +1,5 @@
 // How often and how soon work that has failed is tried again, by "When a task fails" in docs/running-jobs/jobs.md.
+import { wasStoppedOnClient } from "@steppe/scheduler";
 import { jobKey, type ReadView } from "@steppe/state";
 import type { Allocation, ReschedulePolicy } from "@steppe/structs";
 
@@ -103,9 +104,12 @@ function isAbandoned({ view, known }: Entry, alloc: Allocation): boolean {
   );
 }
 
-/** An allocation that was stopped is `complete` too, and a restore can take back its stop. */
+/**
+ * An allocation that was stopped is `complete` too, and a restore can take back its stop. One that its node has stopped
+ * for `stop_on_client_after` runs again, unless its tasks look as if they had succeeded.
+ */
 function falseSuccess({ nodes, model }: Entry, alloc: Allocation): Problem | undefined {
-  if (model.hasHappened("restore", "", 0)) return undefined;
+  if (model.hasHappened("restore", "", 0) || wasStoppedOnClient(alloc)) return undefined;
   const last = alloc.DesiredStatus === "run" ? nodes.startsOf(alloc.ID).at(-1) : undefined;
   if (last?.isInterrupted)
     return { rule: "interrupted work runs again", text: `${describe(alloc)} is complete`, job: alloc.JobID };
