@@ -14,7 +14,7 @@ import type { EvaluationRun } from "./evaluation-run.js";
 import { GroupFeasibility } from "./nodes/feasibility.js";
 import { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";
 import { applyDisconnects } from "./reconciliation/allocation-changes.js";
-import { awaitsImages, isProven } from "./reconciliation/awaited-images.js";
+import { awaitsImages, isProven, lacksFirstPull } from "./reconciliation/awaited-images.js";
 import { classifyAllocations, type ClassifiedAllocations } from "./reconciliation/classification.js";
 import {
   beginsDeployment,
@@ -86,13 +86,19 @@ export function* scheduleService(run: EvaluationRun): Generator<void, void> {
   for (const alloc of [...regrouped, ...works.flatMap(({ changes }) => changes.standIns)]) run.standIns.push(alloc);
   if (hasEnded) for (const alloc of run.standIns.splice(0)) run.stop({ alloc, reason: StopReason.notNeeded });
   if (works.some(({ changes, waitsForJobs }) => !waitsForJobs && placesAny(changes))) yield* run.loadNodes();
-  for (const { group, changes, waitsForJobs } of works) {
+  for (const { group, changes, waitsForJobs } of inPlacementOrder(run, job, works)) {
     if (waitsForJobs) queueBlockedGroup(run, group, changes);
     else yield* placeAll(run, job, group, changes);
     // A small group has no step of its own.
     yield;
   }
   if (run.standIns.length > 0 && run.deploymentID === "") evaluateAgain(run, run.builder.plan.placed.size > 0);
+}
+
+function inPlacementOrder(run: EvaluationRun, job: Job, works: readonly GroupWork[]): readonly GroupWork[] {
+  if (works.length === 1) return works;
+  const first = works.filter(({ group, changes }) => placesAny(changes) && lacksFirstPull(run, job, group));
+  return [...new Set([...first, ...works])];
 }
 
 /** The copies of split or merged groups stop as those of the new groups begin to serve. */

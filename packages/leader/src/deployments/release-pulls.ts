@@ -188,7 +188,9 @@ export class ReleasePulls implements Reconciler {
   async #describe(deployment: Deployment, searches: readonly Search[]): Promise<void> {
     const { clock, propose } = this.#context;
     const isShown = imageWaitOf(deployment) !== undefined;
-    const slow = searches.find(({ sinceMs }) => isShown || clock.monotonicMs() - sinceMs >= SLOW_PULL_MS)?.wanted;
+    // A search that has succeeded stays while another group pulls.
+    const open = searches.filter(({ pulls }) => !pulls.values().some(({ readiness }) => readiness === "ready"));
+    const slow = open.find(({ sinceMs }) => isShown || clock.monotonicMs() - sinceMs >= SLOW_PULL_MS)?.wanted;
     const StatusDescription = withImageWait(deployment, slow?.group, slow && systemNodeOf(slow));
     if (StatusDescription === deployment.StatusDescription) return;
     await propose("deploymentStatusUpdate", {

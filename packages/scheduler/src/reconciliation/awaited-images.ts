@@ -1,5 +1,6 @@
 // A release stops working copies only when a node has the images of their replacements. It keeps:
 // - in a service, all copies until the node of one replacement has the images, and adds none, not even a canary;
+// - the copies of its other groups meanwhile, so that a failed pull does not leave a part of the job released;
 // - in each later step of its rolling update, the copies that are due, until the node of one replacement has them;
 // - the group's last serving copy, until the node of its own replacement has them;
 // - in a system job, and in a rolling update with sticky disks, the copy of each node, until that node has them.
@@ -84,7 +85,9 @@ export function imageSearchOf(
     preferred: view.get("nodes", (lastWith("ready") ?? lastWith("pulling"))?.nodeID ?? home),
     awaitedOn(node, leaving) {
       const status = pulls.find(({ nodeID }) => nodeID === node.ID)?.status;
-      if (status === "ready" || !tasks.every((task) => canPullAhead(node, task))) return undefined;
+      if (!tasks.every((task) => canPullAhead(node, task))) return undefined;
+      // The leader forgets a pull that nothing waits for, so a group that is held back keeps its own.
+      if (status === "ready" && !awaitsOtherGroup(run, job, group)) return undefined;
       // A sticky disk ties the replacement to its node, and a canary that serves beside it only tries the version.
       const mayGoElsewhere = job.Type === JobType.service && !(isRolling && keepsDisk(group));
       const isSpare = mayGoElsewhere && isRolling && hasServingCopy(run, group, [previous, ...leaving]);
@@ -130,10 +133,21 @@ export function inPullOrder(
  * An outdated copy that works, if the group's rolling update has yet to get its images. The first canary or added
  * copy then waits as that copy's replacement would. Otherwise it would hide a mistyped tag until the deadline.
  */
-export function outdatedCopyToJoin(run: EvaluationRun, job: Job, group: TaskGroup): Allocation | undefined {
-  if (!usesDeployments(job, group) || pulledTasks(run, job, group).length === 0) return undefined;
-  if (hasSwitched(run, job, group)) return undefined;
-  return run.allocs.find(
+export const outdatedCopyToJoin = (run: EvaluationRun, job: Job, group: TaskGroup): Allocation | undefined =>
+  usesDeployments(job, group) ? copiesBeforeFirstPull(run, job, group)[0] : undefined;
+
+/** Whether the group will wait for its first pull. Such groups are placed first, so that the others see that wait. */
+export function lacksFirstPull(run: EvaluationRun, job: Job, group: TaskGroup): boolean {
+  const copies = copiesBeforeFirstPull(run, job, group);
+  const hasPulled = ({ ID }: Allocation): boolean =>
+    run.context.pullsFor?.(job, ID).some(({ status }) => status === "ready") === true;
+  return copies.length > 0 && !copies.some(hasPulled);
+}
+
+/** The outdated copies that work, if the group pulls ahead and has no copy of the new version yet. */
+function copiesBeforeFirstPull(run: EvaluationRun, job: Job, group: TaskGroup): Allocation[] {
+  if (pulledTasks(run, job, group).length === 0 || hasSwitched(run, job, group)) return [];
+  return run.allocs.filter(
     (one) =>
       presentGroup(one) === group.Name &&
       !terminalStatus(one) &&
@@ -148,12 +162,22 @@ export const holdsAllCopies = (run: EvaluationRun, job: Job, group: TaskGroup): 
   hasWaitingCopy(run, group) && !hasSwitched(run, job, group);
 
 /**
- * Whether the group's further updates wait for the pull of an earlier one. If each had its own, they would all choose
- * the same node, unless they have sticky disks.
+ * Whether the update of a copy waits for the pull of an earlier one. If each had its own, they would all choose the
+ * same node, unless they have sticky disks.
  */
-export function holdsUpdates(run: EvaluationRun, job: Job, group: TaskGroup): boolean {
+export function holdsUpdate(run: EvaluationRun, job: Job, group: TaskGroup, previous: Allocation): boolean {
+  if (pulledTasks(run, job, group).length === 0)
+    return awaitsOtherGroup(run, job, group) && mayServe(run.view, previous);
   if (keepsDisk(group)) return holdsAllCopies(run, job, group);
   return hasWaitingCopy(run, group) && !mayReplaceOthers(run, job, group);
+}
+
+/** Whether a service's group must not begin its rolling update, because another one waits for its first pull. */
+function awaitsOtherGroup(run: EvaluationRun, job: Job, group: TaskGroup): boolean {
+  if (job.Type !== JobType.service || !usesDeployments(job, group)) return false;
+  const isFirstOfOther = ({ group: Name }: AwaitedPull): boolean =>
+    Name !== group.Name && !hasSwitched(run, job, { Name });
+  return run.awaitedPulls.some(isFirstOfOther) && !hasSwitched(run, job, group);
 }
 
 const hasWaitingCopy = ({ awaitedPulls }: EvaluationRun, { Name }: TaskGroup): boolean =>
@@ -254,5 +278,5 @@ const hasServingCopy = ({ view, allocs, usage }: EvaluationRun, group: TaskGroup
   );
 
 /** Whether a copy of the new version has started, or this plan has one whose node has pulled its images. */
-const hasSwitched = ({ allocs, switchedGroups }: EvaluationRun, job: Job, { Name }: TaskGroup): boolean =>
+const hasSwitched = ({ allocs, switchedGroups }: EvaluationRun, job: Job, { Name }: Pick<TaskGroup, "Name">): boolean =>
   switchedGroups.has(Name) || allocs.some((one) => one.TaskGroup === Name && isOfVersion(one, job) && hasStarted(one));

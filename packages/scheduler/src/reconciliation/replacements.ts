@@ -11,7 +11,7 @@ import {
 import { allocationName } from "./allocation-row.js";
 import {
   holdsAllCopies,
-  holdsUpdates,
+  holdsUpdate,
   imageSearchOf,
   inPullOrder,
   nodeWithOldImages,
@@ -42,8 +42,9 @@ export function* placeAll(
 ): Generator<void, void> {
   const firstCanary = placements.find(({ cause }) => cause === "canary");
   for (const [i, placement] of inPullOrder(run, job, group, placements).entries()) {
-    if (placement.cause === "update" && holdsUpdates(run, job, group)) continue;
-    if (placement.cause === "canary" && holdsAllCopies(run, job, group)) continue;
+    const { cause, previous } = placement;
+    if (cause === "update" && previous && holdsUpdate(run, job, group, previous)) continue;
+    if (cause === "canary" && holdsAllCopies(run, job, group)) continue;
     if (run.batchIsFull) return run.deferToNextBatch(group, placements.length - i + missing);
     const joined = placement === firstCanary ? outdatedCopyToJoin(run, job, group) : undefined;
     yield* placeOne(run, job, group, placement, placement.canary ? spare : run.standIns, joined);

@@ -6,7 +6,7 @@ import { JobProblems } from "../../../src/problems/job-problems.js";
 import { BeatingCluster, jobOf } from "../nodes/beating-cluster.js";
 import { addWorker } from "../scheduling.js";
 
-const Drivers = { docker: { Detected: true, Healthy: true } };
+const Drivers = { docker: { Detected: true, Healthy: true }, mock_driver: { Detected: true, Healthy: true } };
 
 export function versionOf(image: string, group = {}, fields = {}) {
   const Tasks = [{ Name: "t", Driver: "docker", Config: { image }, Resources: { CPU: 10, MemoryMB: 10 } }];
@@ -17,14 +17,15 @@ export function versionOf(image: string, group = {}, fields = {}) {
 export class PullingCluster {
   /** The nodes that were asked to pull, once for each request. */
   readonly asked: string[] = [];
-  /** By node, or under `all`. The default is `failed`. With `silent` the agent does not respond. */
+  /** By image, by node, or under `all`. The default is `failed`. With `silent` the agent does not respond. */
   statuses: Record<string, string> = {};
 
   private constructor(readonly cluster: BeatingCluster) {
     cluster.server.context.nodeAgents = {
-      serve: ({ ID }) => {
+      serve: ({ ID }, request) => {
         this.asked.push(ID);
-        const Status = this.statuses[ID] ?? this.statuses.all ?? "failed";
+        const { Image } = JSON.parse(request.body.toString());
+        const Status = this.statuses[Image] ?? this.statuses[ID] ?? this.statuses.all ?? "failed";
         if (Status === "silent") return Promise.reject(new Error("connection refused"));
         return Promise.resolve({ status: 200, headers: {}, body: JSON.stringify({ Status, Error: "denied" }) });
       },
