@@ -294,11 +294,21 @@ unlessMissing(missingForSite).describe("the ingress", () => {
     expect(await setUp()).toMatchObject({ code: 0 });
   });
 
+  test("keeps its proxy, and loses no call, if the new image cannot be pulled", async () => {
+    const before = await site.must("docker", "ps", "-q");
+    const calls = await site.whileCalling(SHOP, async () => {
+      expect(await setUp("-image", "127.0.0.1:9/absent")).toMatchObject({ code: 1 });
+      expect(await setUp()).toMatchObject({ code: 0 });
+    });
+    expect([await site.must("docker", "ps", "-q"), failures(calls)]).toEqual([before, []]);
+  });
+
   test("loses no call while a version that cannot start is reverted", async () => {
+    await site.must("sh", "-c", "tar -c -T /dev/null | docker import - caddy:empty");
     const calls = await site.whileCalling(SHOP, async () => {
       const before = await site.must("docker", "ps", "-q");
       // The second flag reloads the old proxy, which must not take its own new listener for its successor's.
-      expect(await setUp("-image", "127.0.0.1:9/absent", "-access-log=false")).toMatchObject({ code: 1 });
+      expect(await setUp("-image", "caddy:empty", "-access-log=false")).toMatchObject({ code: 1 });
       await until(async () => !(await site.must("docker", "ps", "-q")).includes(before), "the old proxy's end");
       expect(await setUp()).toMatchObject({ code: 0 });
     });
