@@ -19,8 +19,10 @@ const DRIVERS = Object.keys(CPU_OF);
 const CONTAINER = "/sys/fs/cgroup/system.slice/docker-*.scope";
 const CGROUPS = "/sys/fs/cgroup/steppe";
 /** The database is created without emulation. The container mounts its programs, because an import takes long. */
-const CREATE_DATABASE = `mkdir /srv/pg; tar -x -C /srv/pg -f /mnt/postgres.tar; mkdir /srv/pg/dev; install -m 666 /etc/hostname /srv/pg/dev/null
+const CREATE_DATABASE = `mkdir -p /srv/pg/opt; tar -x -C /srv/pg -f /mnt/postgres.tar; mkdir /srv/pg/dev; install -m 666 /etc/hostname /srv/pg/dev/null
   PATH=/bin /usr/sbin/chroot --userspec=999 /srv/pg initdb --no-sync --auth=trust /var/lib/postgresql/data`;
+/** The host may have the libraries of a newer compiler in /opt, where the loader finds them only by its cache. */
+const DATABASE_PATHS = ["bin", "lib", "lib64", "opt", "usr", "var", "tmp", "etc/passwd", "etc/ld.so.cache"];
 const START_DOCKER = "systemctl start docker || { journalctl --unit=docker --output=cat --lines=20; exit 1; }";
 const PSQL = "/usr/sbin/chroot /srv/pg /bin/psql -h 127.0.0.1 -U postgres -At";
 
@@ -161,7 +163,7 @@ unlessMissing(missingForGuests ?? missingForMachines ?? missingForImages).descri
     const Config = {
       image: "postgres:15",
       network_mode: "host",
-      volumes: ["bin", "lib", "lib64", "usr", "var", "tmp", "etc/passwd"].map((name) => `/srv/pg/${name}:/${name}`),
+      volumes: DATABASE_PATHS.map((name) => `/srv/pg/${name}:/${name}`),
       args: ["postgres", "-h", "127.0.0.1", "-D", "/var/lib/postgresql/data"],
     };
     const Tasks = [{ Name: "db", Driver: "docker", Config, Resources: { CPU: 1000 } }];
