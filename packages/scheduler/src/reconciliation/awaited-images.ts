@@ -134,20 +134,25 @@ export function inPullOrder(
  * copy then waits as that copy's replacement would. Otherwise it would hide a mistyped tag until the deadline.
  */
 export const outdatedCopyToJoin = (run: EvaluationRun, job: Job, group: TaskGroup): Allocation | undefined =>
-  usesDeployments(job, group) ? copiesBeforeFirstPull(run, job, group)[0] : undefined;
+  usesDeployments(job, group) ? copyBeforeFirstPull(run, job, group) : undefined;
 
 /** Whether the group will wait for its first pull. Such groups are placed first, so that the others see that wait. */
 export function lacksFirstPull(run: EvaluationRun, job: Job, group: TaskGroup): boolean {
-  const copies = copiesBeforeFirstPull(run, job, group);
+  if (!copyBeforeFirstPull(run, job, group)) return false;
   const hasPulled = ({ ID }: Allocation): boolean =>
     run.context.pullsFor?.(job, ID).some(({ status }) => status === "ready") === true;
-  return copies.length > 0 && !copies.some(hasPulled);
+  return !copyBeforeFirstPull(run, job, group, run.allocs.filter(hasPulled));
 }
 
-/** The outdated copies that work, if the group pulls ahead and has no copy of the new version yet. */
-function copiesBeforeFirstPull(run: EvaluationRun, job: Job, group: TaskGroup): Allocation[] {
-  if (pulledTasks(run, job, group).length === 0 || hasSwitched(run, job, group)) return [];
-  return run.allocs.filter(
+/** An outdated copy that works, if the group pulls ahead and has no copy of the new version yet. */
+function copyBeforeFirstPull(
+  run: EvaluationRun,
+  job: Job,
+  group: TaskGroup,
+  among = run.allocs,
+): Allocation | undefined {
+  if (pulledTasks(run, job, group).length === 0 || hasSwitched(run, job, group)) return undefined;
+  return among.find(
     (one) =>
       presentGroup(one) === group.Name &&
       !terminalStatus(one) &&
